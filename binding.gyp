@@ -8,6 +8,7 @@
         'native/units/formats.cc',
         'native/units/journal.cc',
         'native/units/link.cc',
+        'native/units/reads.cc',
         # The simulator's engine links this one too.
         'native/addon/addon_values.cc',
         # The kernel's header for TCP cannot stand beside that of the C library.

@@ -15,7 +15,7 @@ const place = { kind: 'command', term: 1, firstIndex: 1, timestampMillis: 0 } as
 const stage = new BatchStage();
 const writer = new EntryWriter();
 const pending = new PendingAppends();
-const owner = { durableThrough: () => {} };
+const owner = { durableThrough: () => {}, refused: () => {} };
 let last = 0;
 
 function fillStage(): void {
@@ -45,7 +45,7 @@ const bench = new Bench({ time: 500 })
     while (cursor.next() !== null);
   })
   .add(`${COUNT} promises of appends, resolved`, () => {
-    for (let at = 0; at < COUNT; at += 1) void pending.add(owner, ++last);
+    for (let at = 0; at < COUNT; at += 1) void new Promise<number>((resolve) => pending.add(owner, ++last, 1, resolve));
     pending.resolveBefore(pending.place);
   });
 

@@ -106,7 +106,7 @@ const table = [
   row('**Typed machine**, a counter', '2 of 3', await measure(typed('machine'), MANY, counting)),
   row('**Typed machine**, with key, timer and event', '2 of 3', await measure(typed('ledger'), MANY, holding)),
   row(
-    `**Named log**, 64 KiB, only ${RECORDS_IN_FLIGHT} in flight`,
+    `**Named log**, 64 KiB, ${RECORDS_IN_FLIGHT} in flight`,
     '2 of 3',
     await measure('scriptorium/logs', RECORDS_IN_FLIGHT, appending),
     mebibytes,

@@ -7,12 +7,15 @@
 import { DurableLog } from 'scriptorium/journal';
 
 const KEYS = 1_000_000;
-const PAIRS_PER_RECORD = 1000;
-const RECORDS_PER_SNAPSHOT = 400;
+const WRITERS = 1000;
+const PAIRS_PER_RECORD = 250;
+const RECORDS_PER_SNAPSHOT = 900;
 
 type Pair = [key: string, value: number];
 
 const map = new Map<string, number>();
+/** The index of the last record that is in the map. */
+let appliedIndex = 0;
 
 function encode(pairs: Pair[]): Uint8Array {
   return Buffer.from(JSON.stringify(pairs));
@@ -36,22 +39,44 @@ async function recover(log: DurableLog): Promise<void> {
   for await (const piece of log.snapshot ?? []) {
     apply(piece);
   }
+  appliedIndex = log.firstIndex - 1;
   const fromSnapshot = map.size;
   for await (const record of log.read()) {
     apply(record.bytes);
+    appliedIndex = record.index;
   }
   console.log(`${fromSnapshot} keys from the snapshot, ${map.size - fromSnapshot} from the log`);
 }
 
-/** Resolves when the pairs are on the disk and in the map. */
+/** Resolves when the pairs are on the disk and in the map. Any number of callers may call this at the same time. */
 async function set(log: DurableLog, pairs: Pair[]): Promise<void> {
   const bytes = encode(pairs);
   const index = await log.append(bytes);
+  // Appends resolve in the order of the log, so the map changes in that order too.
   apply(bytes);
-  if (index % RECORDS_PER_SNAPSHOT === 0) {
+  appliedIndex = index;
+  if (index % RECORDS_PER_SNAPSHOT === 0) await saveSnapshot(log);
+}
+
+/** A snapshot that fails loses nothing, because the log keeps its records. So it must not make a write fail. */
+async function saveSnapshot(log: DurableLog): Promise<void> {
+  try {
     // The snapshot is written from a copy, so other writes may change the map meanwhile.
-    const copy = [...map];
-    await log.saveSnapshot(index, inPieces(copy));
+    await log.saveSnapshot(() => ({ index: appliedIndex, pieces: inPieces([...map]), immutable: true }));
+  } catch (error) {
+    console.error('the snapshot was not saved', error);
+  }
+}
+
+/** Sets the keys of one writer, unless an earlier run has set them. */
+async function write(log: DurableLog, writer: number): Promise<void> {
+  for (let first = writer * PAIRS_PER_RECORD; first < KEYS; first += WRITERS * PAIRS_PER_RECORD) {
+    if (map.has(`key ${first}`)) continue;
+    const pairs: Pair[] = [];
+    for (let offset = 0; offset < PAIRS_PER_RECORD; offset++) {
+      pairs.push([`key ${first + offset}`, offset]);
+    }
+    await set(log, pairs);
   }
 }
 
@@ -59,11 +84,5 @@ const directory = process.argv[2] ?? './map';
 await using log = await DurableLog.open({ directory, create: true });
 await recover(log);
 
-while (map.size < KEYS) {
-  const pairs: Pair[] = [];
-  for (let offset = 0; offset < PAIRS_PER_RECORD; offset++) {
-    pairs.push([`key ${map.size + offset}`, offset]);
-  }
-  await set(log, pairs);
-}
+await Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(log, writer)));
 console.log(`${map.size} keys, the last is ${map.get(`key ${KEYS - 1}`)}`);

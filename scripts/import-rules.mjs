@@ -20,7 +20,7 @@ const LAYERS = {
   node: ['machine', 'client', 'scribe', 'worker'],
   ops: ['web', 'archive', 'operator', 'admin', 'bootstrap'],
   apps: ['resp', 'kv', 'redis', 'logs', 'streams', 'typed', 'testing'],
-  embed: ['channel', 'handlers'],
+  embed: ['channel', 'handlers', 'machines'],
   tools: ['load', 'cluster', 'machine', 'fleet', 'bench', 'tune', 'stress'],
   cli: ['options', 'services', 'commands'],
 };
@@ -46,7 +46,11 @@ const KEPT_APART = [
  * and start workers, and no entry point may offer formatting (R26).
  */
 const RIG = '^src/apps/testing/(rig|servers)\\.ts$';
-const RIG_IMPORTS = ['^src/ops/operator/files/cluster-file\\.ts$', '^src/start-worker\\.ts$'];
+const RIG_IMPORTS = [
+  '^src/ops/operator/files/cluster-file\\.ts$',
+  '^src/ops/operator/control/machines\\.ts$',
+  '^src/start-worker\\.ts$',
+];
 
 /** An application may import only the servers' contracts that it implements, and the type of a running worker. */
 const SERVERS = '^src/(core|node)/(scribe|worker)/';
@@ -127,7 +131,8 @@ const rules = [
   },
   {
     name: 'rig-on-kernel',
-    comment: 'Beyond what any application may import, the rig imports only what formats a scribe and starts a worker.',
+    comment:
+      'Beyond what any application may import, the rig imports only what formats a scribe, creates a named machine and starts a worker.',
     from: { path: RIG },
     to: { path: CLOSED_TO_APPLICATIONS, pathNot: RIG_IMPORTS },
   },

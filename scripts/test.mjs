@@ -22,6 +22,7 @@ import {
   NAMES,
   needsQuiet,
   onlyComputes,
+  prefersFastNode,
   RUNS,
   startOrderOf,
   tierOf,
@@ -35,6 +36,7 @@ const COMPUTING_TIMEOUT_MILLIS = 5_400_000;
 /** Failures are repeated at the end, because CI may keep only the end of a log. They share this many characters. */
 const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
+const FAST_NODE = canRun('node26', ['--version']) ? 'node26' : process.execPath;
 const TICKS_PER_SECOND = 100;
 const SAMPLE_MILLIS = 2000;
 
@@ -89,7 +91,8 @@ function takeCpuSeconds() {
 /** Runs one file in a process of its own. A file that cannot be loaded, crashes or hangs counts as one failure. */
 async function runFile(file, prefix) {
   const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
-  const [command, ...args] = [...prefix, process.execPath, '--test-reporter=spec', compiled];
+  const node = prefersFastNode(file) ? FAST_NODE : process.execPath;
+  const [command, ...args] = [...prefix, node, '--test-reporter=spec', compiled];
   const child = spawn(command, args, { cwd: ROOT, env: environmentOf(file), stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   const pipes = [child.stdout, child.stderr];

@@ -43,26 +43,41 @@ const FILES = {
     'apps/testing/check',
     'apps/testing/cluster',
     'apps/testing/faults',
+    'apps/testing/guide',
     'apps/testing/ledger-example',
+    'apps/testing/named-machines',
     'apps/testing/runners',
+    'apps/testing/same-as-cluster',
     'apps/typed/client/cluster',
     'apps/typed/client/command-line',
     'apps/typed/deploys',
     'apps/typed/guards/libraries',
+    'apps/typed/keys/cluster',
+    'apps/typed/keys/sustained',
     'apps/typed/rollback/command-line',
     'base/addon/memory-holder',
     'cli',
     'crash',
+    'docstrings',
     'e2e',
     'embed/changing-secret',
+    'embed/deliveries',
     'embed/forming',
     'embed/forming-options',
     'embed/handlers',
     'embed/moves',
+    'embed/node/machines',
+    'embed/node/planned-restart',
     'embed/node/rejoin',
     'embed/node/removal',
+    'embed/node/rollout',
+    'embed/node/shard-faults',
+    'embed/node/telemetry',
     'embed/node/three',
+    'embed/node/worker-rollout',
     'embed/peer-name',
+    'embed/process-managers',
+    'examples',
     'full-disk',
     'model',
     'native',
@@ -74,9 +89,12 @@ const FILES = {
     'node/client/leader-finder',
     'node/machine/heap-limit',
     'node/machine/host',
+    'node/scribe/chunks',
     'node/scribe/objects',
     'node/scribe/data-blobs',
     'node/worker/divergence',
+    'node/worker/frozen-snapshots',
+    'node/worker/shard-members',
     'node/worker/small-state',
     'node/worker/snapshots',
     'node/worker/unusable-workers',
@@ -85,9 +103,11 @@ const FILES = {
     'ops/operator/archive/restore',
     'ops/operator/committed-commands',
     'ops/operator/alarms',
+    'ops/operator/shards-rescue',
     'ops/operator/unsafe-recovery',
     'platforms/bundled',
     'platforms/embedded',
+    'platforms/flags',
     'platforms/kernel',
     'platforms/runtimes',
     'platforms/traced',
@@ -114,6 +134,7 @@ const FILES = {
     'storage/hostile',
     'storage/late-writes',
     'storage/mounted',
+    'storage/order',
     'storage/write-ahead-log',
     'tools/bench/cost',
     'tools/bench/etcd',
@@ -169,6 +190,12 @@ export function tierOf(file) {
 export const onlyComputes = (file) =>
   isAmong(['model', 'native/mutants', 'native/native', 'native/sanitizers', 'sim', 'transcripts'], file);
 
+/**
+ * The simulators and the model checker run in virtual time, and Node.js 26 needs a tenth to a half less processor time for
+ * them than Node.js 20. So they use the program `node26` if it is installed, as it is by .ci/tools.
+ */
+export const prefersFastNode = (file) => isAmong(['model', 'sim', 'transcripts'], file);
+
 /** These files spend most of their time waiting for real timers, so they run in an extra slot. */
 const WAITING = [
   'net/rpc/log-reader',
@@ -180,8 +207,11 @@ const WAITING = [
 
 export const mostlyWaits = (file) => isAmong(WAITING, file);
 
-/** These files assert which resource limits a load, so only a file of the lowest priority runs beside them. */
-const QUIET = ['tools/bench/starved'];
+/**
+ * Only a file of the lowest priority runs beside these files. The first asserts which resource limits a load. The second
+ * runs the tutorial word for word, so its nodes have the default timeouts, and its calls are not retried.
+ */
+const QUIET = ['tools/bench/starved', 'e2e/install'];
 
 export const needsQuiet = (file) => isAmong(QUIET, file);
 

@@ -7,14 +7,21 @@
 export type { GroupStatus } from './apps/logs/format/groups.ts';
 export type { GroupStats, LogStats, LogsStatus } from './apps/logs/server/status.ts';
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
+export type { Receive } from './apps/typed/deliveries/options.ts';
 export type { RollbackCall, RollbackFate, RollbackGroup, RollbackReport } from './apps/typed/format/rollback.ts';
+export type { ShardOptions } from './apps/typed/shard-options.ts';
 export type { TimerStats, TimersStatus } from './apps/typed/timers/status.ts';
+export type { NativeReadStats } from './base/addon/values.ts';
+export type { Bound } from './base/alarms/bounds.ts';
 export type { Clock } from './base/clock.ts';
 export * from './base/errors.ts';
 export type { Logger } from './base/log.ts';
+export { shardOf } from './base/shard-of.ts';
+export { committedCommands } from './committed-commands.ts';
 export type { MissingEntry, Role } from './core/effects.ts';
 export type { MembershipChange, QuorumChoice } from './core/membership.ts';
 export type { PeerKey } from './core/messages.ts';
+export type { MachineChange } from './core/shards.ts';
 export type {
   ArchiveSetting,
   ArchiveWorker,
@@ -27,6 +34,7 @@ export type {
   MembershipState,
   MemoryUse,
   Named,
+  NamedMachine,
   Quorums,
   RestoreMark,
   ScribeId,
@@ -38,7 +46,7 @@ export type {
   Voters,
 } from './core/types.ts';
 export { type BuildMachineOptions, type BuildMachineResult, buildMachine } from './embed/build-machine.ts';
-export type { Leader, Member } from './embed/channel/view.ts';
+export type { Leader, Member, NodeCode } from './embed/channel/view.ts';
 export type {
   AdminHandlerOptions,
   HandlerOptions,
@@ -48,9 +56,28 @@ export type {
   StreamAccess,
   StreamsHandlerOptions,
 } from './embed/handlers/options.ts';
-export type { EmbeddedNode, NodeEvents, RemovalOptions, StopOptions, WhileLeaderOptions } from './embed/node.ts';
+export type { MachineEvents, MachineHandle, WhileLeaderOptions } from './embed/machine-handle.ts';
+export type { ShardState } from './embed/machines/messages.ts';
+export type { EmbeddedShard } from './embed/machines/shard-handle.ts';
+export type {
+  CheckedMachines,
+  EmbeddedMachine,
+  EmbeddedMachines,
+  MachineIn,
+  MachineOption,
+  NamedMachineOptions,
+  NamedMachines,
+} from './embed/machines/types.ts';
+export type { EmbeddedNode, NodeEvents, RemovalOptions, StopOptions } from './embed/node.ts';
 export type { NodeStatus } from './embed/requests.ts';
 export { type NodeOptions, startNode } from './embed/start-node.ts';
+export {
+  deleteMachine,
+  listMachines,
+  type MachineSummary,
+  type MachinesOptions,
+  setMachineQuota,
+} from './named-machines.ts';
 export type { WantedState } from './net/links/dialer.ts';
 export type { LinksStatus } from './net/links/links.ts';
 export type { OlderWorker } from './net/links/older-workers.ts';
@@ -60,6 +87,7 @@ export type { ServerOptions } from './net/rpc/server-options.ts';
 export type { Activity, EventKind, HistoryStatus, PastEvent } from './net/status/event-history.ts';
 export type { HostStatus } from './net/status/process-status.ts';
 export type {
+  ClusterConfiguration,
   DataBlobsStatus,
   FollowingScribe,
   IncompleteObject,
@@ -67,6 +95,7 @@ export type {
   ObjectsStatus,
   ScribeStatus,
   SettingsStatus,
+  ShardSummary,
   SnapshotsStatus,
   WorkerStatus,
 } from './net/status/status.ts';
@@ -80,6 +109,7 @@ export type {
   OutOfLineOptions,
   ProposeOptions,
 } from './node/client/log-service.ts';
+export type { Sharded } from './node/client/sharded.ts';
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';
 export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { MachineOptions } from './node/machine/host.ts';
@@ -90,11 +120,10 @@ export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
 export type { ArchiveOptions } from './ops/archive/service/open.ts';
 export type { ArchiveProgress, ArchiveStatus, ScrubStats } from './ops/archive/service/status.ts';
-export {
-  type CommittedCommand,
-  type CommittedOptions,
-  type CommittedSnapshot,
-  committedCommands,
+export type {
+  CommittedCommand,
+  CommittedOptions,
+  CommittedSnapshot,
 } from './ops/operator/control/committed-commands.ts';
 export {
   type ClusterFile,
@@ -105,4 +134,4 @@ export {
 export { planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
 export { type ClusterPeers, type StartWorkerOptions, startWorker } from './start-worker.ts';
 export type { Settings } from './wire/client-protocol.ts';
-export type { Snapshot } from './wire/snapshot.ts';
+export type { Chunk, Snapshot } from './wire/snapshot.ts';

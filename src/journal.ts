@@ -28,4 +28,11 @@ export {
 export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
 export type { LogEntry, LogReader, LogSnapshot, ReadOptions } from './storage/log-reader.ts';
 export type { ReadOnlyLog } from './storage/read-only-log.ts';
-export type { AppendOptions, FollowOptions, SnapshotOptions, Sublog, ValueOptions } from './storage/sublog.ts';
+export type {
+  AppendOptions,
+  CapturedState,
+  FollowOptions,
+  SkipOptions,
+  Sublog,
+  ValueOptions,
+} from './storage/sublog.ts';

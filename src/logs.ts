@@ -22,6 +22,7 @@ export type {
 } from './apps/logs/client/named-log.ts';
 export { type ListOptions, NamedLogs } from './apps/logs/client/named-logs.ts';
 export type { NamedRecord, PrefixFollowOptions } from './apps/logs/client/prefix-follower.ts';
+export type { TracedRecord } from './apps/logs/client/record-traces.ts';
 export type { LogsOptions } from './apps/logs/client/sender.ts';
 export type { WorkOptions } from './apps/logs/client/work.ts';
 export { type DeadLetter, parseDeadLetter } from './apps/logs/format/dead-letter.ts';
@@ -40,3 +41,4 @@ export type {
   OutOfLineOptions,
   ProposeOptions,
 } from './node/client/log-service.ts';
+export type { Sharded } from './node/client/sharded.ts';

@@ -13,13 +13,16 @@ export {
   type MachineClient,
   type MachineType,
   machineClient,
+  type ShardedMachineClient,
   type WatchOptions,
 } from './apps/typed/client/machine-client.ts';
 export { readState, type StateOptions } from './apps/typed/client/state.ts';
+export { type Deliveries, type Delivery, deliveriesOf } from './apps/typed/deliveries/client.ts';
 export type {
   CheckedDefinition,
   CommandBuilder,
   CommandContext,
+  CommandLog,
   EventOf,
   EventSchemas,
   Frozen,
@@ -27,6 +30,7 @@ export type {
   Handlers,
   IdempotencyOptions,
   InputOf,
+  LogMethod,
   Machine,
   MachineDefinition,
   Migrated,
@@ -48,5 +52,7 @@ export type { StatePage } from './apps/typed/format/state.ts';
 /** @internal A worker looks for this export when it loads a bundle that imports this entry point. */
 export { MACHINE_RUNTIME } from './apps/typed/runtime/bundle.ts';
 export { defineMachine } from './apps/typed/runtime/define-machine.ts';
+export type { Bound } from './base/alarms/bounds.ts';
+export type { Sharded } from './node/client/sharded.ts';
 export type { CodeChange, EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export type { BuiltMachine } from './node/machine/programs/built-machine.ts';

@@ -9,16 +9,14 @@
 
 import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollback.ts';
 import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
-import { checkArgument, integer, OBJECT, optionsCheck, required, rule } from './base/options.ts';
+import { checkArgument, integer, OBJECT, optionsCheck, required, rule, TEXT } from './base/options.ts';
 import { lazily } from './base/shortage.ts';
 import { WORKER_ADDRESSES } from './net/rpc/option-rules.ts';
 import { firstCluster } from './net/rpc/status-queries.ts';
 import { openSecurity, TLS } from './net/security.ts';
 import { Client } from './node/client/client.ts';
 import type { OfferedCode } from './node/machine/code.ts';
-import { CodeLibrary } from './node/machine/programs/library.ts';
 import { type Contacts, findLeader } from './ops/operator/control/members.ts';
-import { dryRunAt, upgradeCodeIf } from './ops/operator/control/upgrade-code.ts';
 
 /** Options of `planRollback` and `rollBack`. */
 export interface RollbackOptions {
@@ -29,6 +27,11 @@ export interface RollbackOptions {
    * @defaultValue none: no TLS
    */
   readonly tls?: string | undefined;
+  /**
+   * The shard of a named machine to roll back, such as `billing` or `seats/3`. Each shard has a plan of its own.
+   * @defaultValue none: the cluster's `machine`
+   */
+  readonly shard?: string | undefined;
   /**
    * The module of the old version. If the scribes do not store its bundle, every worker needs a copy of this file, in
    * the same directory as the module that the worker was started with.
@@ -48,11 +51,16 @@ type OldSource = Pick<RollbackOptions, 'module' | 'settings'>;
 const checkOptions = optionsCheck<RollbackOptions>({
   workers: required(WORKER_ADDRESSES),
   tls: TLS,
+  shard: TEXT,
   module: rule('a URL', (value) => value instanceof URL),
   settings: OBJECT,
 });
 const PLAN = rule('the result of planRollback', (plan) => Array.isArray(Object(plan).groups));
 /** Loaded on demand, because importing the package's root must not load any code from src/apps. */
+// Every program that imports the package loads this file, and few of them roll back.
+const upgrades = lazily(() => import('./ops/operator/control/upgrade-code.ts'));
+const shardContacts = lazily(() => import('./ops/operator/control/shard-contacts.ts'));
+const library = lazily(() => import('./node/machine/programs/library.ts'));
 const typed = lazily(() => import('./apps/typed/client/rollback.ts'));
 /** Long enough for a failover. */
 const DEADLINE_MILLIS = 30_000;
@@ -95,6 +103,7 @@ export async function planFor(
   if (now.last?.to === version) return { plan: now.last, isDone: true };
   const code = await oldCode(now, version, source);
   const { KEPT_QUERY, keptIn } = await typed();
+  const { dryRunAt } = await upgrades();
   const { address } = await findLeader(contacts);
   const { after, refusal } = await dryRunAt(address, contacts, code, KEPT_QUERY).catch(explainMissing);
   const plan = after && keptIn(after).last;
@@ -102,6 +111,12 @@ export async function planFor(
   throw refused(
     (after === null && refusal) || `${code.file} is not version ${version}; give the module of that version`,
   );
+}
+
+/** True if the state has this version, and not because of a rollback. There is then nothing to plan or to report. */
+export async function isStillAt(contacts: Contacts, version: number): Promise<boolean> {
+  const now = await askLeader(contacts);
+  return now.version === version && now.last?.to !== version;
 }
 
 /** Implements `rollBack` for a known cluster. */
@@ -113,6 +128,7 @@ export async function carryOut(
   const now = await askLeader(contacts);
   if (now.last?.to === plan.to) return now.last;
   const approvedPlan = (await typed()).encodeApprovedPlan(plan);
+  const { upgradeCodeIf } = await upgrades();
   await upgradeCodeIf(contacts, await oldCode(now, plan.to, source), approvedPlan).catch(explainMissing);
   const last = (await askLeader(contacts).catch(() => null))?.last;
   if (last?.to === plan.to) return last;
@@ -127,9 +143,12 @@ async function withContacts<T>(options: RollbackOptions, use: (contacts: Contact
   const { security, release } = await openSecurity(options.tls);
   try {
     const contacts = { ...firstCluster(security), scribes: [], workers: options.workers };
-    const { clusterId, configuration } = (await findLeader(contacts)).status;
+    const { checkShardZeroHasMachine, findShard } = await shardContacts();
+    if (options.shard === undefined) await checkShardZeroHasMachine(contacts, 'the option `shard`');
+    const chosen = options.shard === undefined ? contacts : await findShard(contacts, options.shard);
+    const { clusterId, configuration } = (await findLeader(chosen)).status;
     const scribes = configuration.scribes.map(({ address }) => address);
-    return await use({ clusterId, security, scribes, workers: options.workers });
+    return await use({ ...chosen, clusterId, scribes });
   } finally {
     release();
   }
@@ -142,6 +161,7 @@ async function askLeader(contacts: Contacts): Promise<RollbackAnswer<unknown>> {
   await using client = await Client.connect({
     workers: [address],
     clusterId: status.clusterId,
+    shard: contacts.shard,
     tls: contacts.security,
   });
   return await client
@@ -166,7 +186,7 @@ async function oldCode(
     const remedy = others === '' ? 'go forward with a migration, or restore from an archive' : `go back to ${others}`;
     throw refused(`the state has version ${version}, and the state of version ${to} is not kept; ${remedy}`);
   }
-  if (module !== undefined) return (await CodeLibrary.open({ module, settings })).offered;
+  if (module !== undefined) return (await (await library()).CodeLibrary.open({ module, settings })).offered;
   if (state.code === null) throw refused(`the code of version ${to} is not known; give the module of that version`);
   return state.code;
 }

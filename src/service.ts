@@ -13,6 +13,7 @@ export type { Caller, Service, ServiceFactory, WorkerContext } from './node/work
 // Alarms, metrics and status of a service
 
 export type { Alarm, AlarmKind, AlarmOptions, Alarms, Severity } from './base/alarms/alarms.ts';
+export type { Bound } from './base/alarms/bounds.ts';
 export { FAILING_JOB } from './base/alarms/kinds.ts';
 export {
   counter,

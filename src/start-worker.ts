@@ -5,6 +5,7 @@
  */
 
 import { hostname } from 'node:os';
+import type { Receiving } from './apps/typed/deliveries/options.ts';
 import { silentLogger } from './base/log.ts';
 import { ANYTHING, BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
 import { lazily } from './base/shortage.ts';
@@ -22,10 +23,13 @@ const MODULES = {
   typedServices: lazily(() => import('./apps/typed/server/services.ts')),
   rollback: lazily(() => import('./apps/typed/rollback/service.ts')),
   commands: lazily(() => import('./apps/typed/server/commands.ts')),
+  telemetry: lazily(() => import('./apps/typed/telemetry/service.ts')),
   logs: lazily(() => import('./apps/logs/server/server.ts')),
   archiver: lazily(() => import('./ops/archive/service/archiver.ts')),
   worker: lazily(() => import('./node/worker/node.ts')),
 };
+
+const importDeliveries = lazily(() => import('./apps/typed/deliveries/service.ts'));
 
 /** @internal Imports all modules that a worker may ever need, so that no later shortage can make an import fail. */
 export async function importWorker(): Promise<void> {
@@ -35,8 +39,10 @@ export async function importWorker(): Promise<void> {
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   queries: { load: async () => (await MODULES.typedServices()).queriesService },
   rollback: { load: async () => (await MODULES.rollback()).rollbackService },
+  expiry: { load: async () => (await MODULES.typedServices()).expiryService },
   timers: { load: async () => (await MODULES.typedServices()).timersService },
   commands: { load: async () => (await MODULES.commands()).commandsService },
+  telemetry: { load: async () => (await MODULES.telemetry()).telemetryService },
 };
 
 /** All options of a worker, including the options of the built-in services. */
@@ -52,6 +58,11 @@ export interface WorkerNodeOptions extends BareWorkerOptions {
    * @internal
    */
   readonly flushing?: { readonly flushBytes?: number; readonly flushMillis?: number } | undefined;
+  /**
+   * For a shard of a named machine: the events of other machines that it receives.
+   * @internal
+   */
+  readonly receiving?: Receiving | undefined;
 }
 
 const checkArchive = optionsCheck<ArchiveOptions>({
@@ -63,7 +74,9 @@ const checkArchive = optionsCheck<ArchiveOptions>({
 });
 /** @internal */
 export const ARCHIVE = nested(checkArchive);
-const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE, flushing: OBJECT });
+const RULES = { ...WORKER_RULES, archive: ARCHIVE, flushing: OBJECT, receiving: OBJECT };
+const checkOptions = optionsCheck<WorkerNodeOptions>(RULES);
+const checkIdleOptions = optionsCheck<WorkerNodeOptions>({ ...RULES, machine: ANYTHING });
 
 /** The options of `launchWorker`: the public options, and internal settings that only this package may pass. */
 export type LaunchOptions = WorkerSettings & Omit<WorkerNodeOptions, keyof WorkerSettings>;
@@ -90,13 +103,35 @@ async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServ
  * Starts a worker with the built-in services. `startWorker`, the command line, embedded nodes and test clusters use it.
  */
 export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
-  checkOptions(options);
+  (options.machine === null ? checkIdleOptions : checkOptions)(options);
   const logs = { load: async () => (await MODULES.logs()).logsServiceWith(options.flushing) };
-  const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
+  const { receiving } = options;
+  const deliveries = receiving && { deliveries: (await importDeliveries()).deliveriesServiceWith(receiving) };
+  const services = { logs, ...BUILT_IN_SERVICES, ...deliveries, archive: await archiveService(options.archive) };
   // Import the worker only when it is needed. A program that uses only the client also loads this file, through the
   // package's entry point. Such a program may be bundled, and the worker's thread pool fails to load in a bundle.
   const { WorkerNode } = await MODULES.worker();
   return await WorkerNode.launch(services, options, overrides);
+}
+
+/** Starts a worker that the program may call itself. Its typed calls run only under the rules that the program has. */
+async function launchForProgram(options: LaunchOptions, stopped?: () => void): Promise<WorkerNode> {
+  checkOptions(options); // a program cannot start an idle worker
+  let codeCheck: { stop(): void } | undefined;
+  const onStopped = (): void => {
+    codeCheck?.stop();
+    stopped?.();
+  };
+  const worker = await launchWorker(options, { onStopped });
+  // Only a typed state machine requires this service.
+  if (!worker.requiredServices.includes('commands')) return worker;
+  try {
+    codeCheck = (await import('./embed/worker-code-check.ts')).addCodeCheck(worker);
+  } catch (error) {
+    await worker.kill();
+    throw error;
+  }
+  return worker;
 }
 
 /** Names a cluster by its peers, as the options of `startNode` do. */
@@ -188,7 +223,7 @@ async function startAmong(cluster: ClusterPeers, options: StartWorkerOptions, de
       id: own.workerId ?? (tls === undefined ? defaultId : undefined),
       archive: own.archive?.url,
       startEmptyBeside,
-      start: (place) => launchWorker({ ...own, ...place, ...(port === 0 && { advertise }) }, { onStopped }),
+      start: (place) => launchForProgram({ ...own, ...place, ...(port === 0 && { advertise }) }, onStopped),
     },
     names: NAMES,
     log,
@@ -226,5 +261,5 @@ export async function startWorker(cluster: string | ClusterPeers, options: Start
   if (typeof cluster !== 'string') return await startAmong(cluster, options, defaultId);
   const file = await readClusterFile(cluster);
   const { workerId = defaultId, host = '127.0.0.1' } = options;
-  return await launchWorker({ ...options, workerId, host, clusterId: file.clusterId, scribes: contactsOf(file) });
+  return await launchForProgram({ ...options, workerId, host, clusterId: file.clusterId, scribes: contactsOf(file) });
 }

@@ -6,6 +6,7 @@
 //   addon_journal.h  NativeJournal, an open journal with its fast path
 //   addon_view.h     NativeView, a read-only view of a journal
 //   addon_links.h    NativeLinks, the connections between servers
+//   addon_reads.h    NativeBlobReads, which serves reads of data blobs on such connections
 //   addon_tls.h      NativeTlsSession, the TLS handshake of such a connection
 //   addon_values.h   conversions between JavaScript and C++
 //   addon_task.h     runs slow work on Node's thread pool, and settles a promise (addon_promise.h)
@@ -15,12 +16,14 @@
 #include <malloc.h>
 #include <napi.h>
 
+#include <cerrno>
 #include <cstring>
 #include <ctime>
 #include <memory>
 
 #include "addon/addon_journal.h"
 #include "addon/addon_links.h"
+#include "addon/addon_reads.h"
 #include "addon/addon_task.h"
 #include "addon/addon_tls.h"
 #include "addon/addon_values.h"
@@ -109,9 +112,11 @@ Status ReadFormatOptions(const Napi::Object& given, FormatOptions* options) {
   if (options->segment_bytes % kMaxAlignment != 0) {
     return BadArgument("segmentBytes must be a multiple of 65536");
   }
-  if (given.Get("startsSmall").ToBoolean()) options->first_segment_bytes = kSmallSegmentBytes;
-  options->allow_buffered = given.Get("allowBuffered").ToBoolean();
+  if (IsTrue(given.Get("startsSmall"))) options->first_segment_bytes = kSmallSegmentBytes;
+  options->defers_zeros = IsTrue(given.Get("defersZeros"));
+  options->allow_buffered = IsTrue(given.Get("allowBuffered"));
   const auto genesis = given.Get("genesis").As<Napi::Array>();
+  if (!genesis.IsArray()) return BadArgument("genesis must be an array");
   for (uint32_t at = 0; at < genesis.Length(); ++at) {
     const Napi::Value batch = genesis.Get(at);
     Result<std::span<const uint8_t>> bytes = ToBytes(batch, "a genesis batch");
@@ -127,7 +132,7 @@ Status ReadFormatOptions(const Napi::Object& given, FormatOptions* options) {
     options->hard_state_sublog = sublog.value();
     options->hard_state = hard_state.value();
   }
-  return Status();
+  return CheckFullyRead(given);
 }
 
 Napi::Value Format(const Napi::CallbackInfo& info) {
@@ -177,7 +182,7 @@ Napi::Value Repair(const Napi::CallbackInfo& info) {
   std::optional<Position> cut;
   if (!info[1].IsNull()) {
     const auto given = info[1].As<Napi::Object>();
-    const std::optional<uint64_t> segment = ParseSegmentName(given.Get("segment").ToString());
+    const std::optional<uint64_t> segment = ParseSegmentName(TextOf(given.Get("segment")));
     Result<uint64_t> offset = ToInteger(given.Get("offset"), "offset");
     if (!segment || *segment > UINT32_MAX || !offset.ok() || offset.value() > UINT32_MAX) {
       return Rejected(info.Env(), BadArgument("cut must be the name of a segment and an offset in it"));
@@ -218,6 +223,16 @@ Napi::Value TcpCountsOf(const Napi::CallbackInfo& info) {
   object["resentPackets"] = ToNumber(env, counts->resent_packets);
   object["latePackets"] = ToNumber(env, counts->late_packets);
   return object;
+}
+
+// Returns a second descriptor for the same socket, or a negated errno. Node.js cannot move a socket to another thread,
+// but that thread can open a socket on a descriptor of its own.
+Napi::Value DuplicateDescriptor(const Napi::CallbackInfo& info) {
+  const Result<uint64_t> descriptor = ToInteger(info[0], "descriptor");
+  if (!descriptor.ok()) return Throw(info.Env(), descriptor.status());
+  if (descriptor.value() > INT32_MAX) return Napi::Number::New(info.Env(), -EBADF);
+  const int copy = fcntl(static_cast<int>(descriptor.value()), F_DUPFD_CLOEXEC, 3);
+  return Napi::Number::New(info.Env(), copy < 0 ? -errno : copy);
 }
 
 // Returns the offset of a buffer's first byte within a 4096-byte page. JavaScript cannot see addresses, and needs this
@@ -269,6 +284,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["NativeJournal"] = NativeJournal::Class(env);
   exports["NativeView"] = NativeView::Class(env);
   exports["NativeLinks"] = NativeLinks::Class(env);
+  exports["NativeBlobReads"] = NativeBlobReads::Class(env);
   exports["NativeTlsSession"] = NativeTlsSession::Class(env);
   exports["makeTlsContext"] = Napi::Function::New<MakeTlsContext>(env, "makeTlsContext");
   exports["whyNoNativeTls"] = Napi::Function::New<WhyNoNativeTls>(env, "whyNoNativeTls");
@@ -287,6 +303,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["releaseFreedMemorySync"] = Napi::Function::New<ReleaseFreedMemorySync>(env, "releaseFreedMemorySync");
   exports["limitOldGeneration"] = Napi::Function::New<LimitOldGeneration>(env, "limitOldGeneration");
   exports["tcpCounts"] = Napi::Function::New<TcpCountsOf>(env, "tcpCounts");
+  exports["duplicateDescriptor"] = Napi::Function::New<DuplicateDescriptor>(env, "duplicateDescriptor");
   exports["inspect"] = Napi::Function::New<Inspect>(env, "inspect");
   return exports;
 }

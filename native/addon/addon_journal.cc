@@ -36,6 +36,14 @@ Status ReadBlockLimits(const Napi::Object& given, size_t* max_block_bytes, uint3
   return Status();
 }
 
+// Reads the optional argument that names the sublog with which a batch is stamped (see Journal::Append()).
+Result<std::optional<uint64_t>> ToStamp(const Napi::Value& value) {
+  if (value.IsUndefined()) return std::optional<uint64_t>();
+  const Result<uint64_t> sublog = ToInteger(value, "sublog");
+  if (!sublog.ok()) return sublog.status();
+  return std::optional(sublog.value());
+}
+
 }  // namespace
 
 Status NativeJournal::ReadOptions(const Napi::Object& given) {
@@ -81,19 +89,20 @@ Status NativeJournal::ReadOptions(const Napi::Object& given) {
   if (Status status = ReadInteger(given, "freeSegments", 0, 64, &free_segments); !status.ok()) return status;
   options_.max_free_segments = static_cast<uint32_t>(free_segments);
   options_.max_pending_bytes = pending_bytes;
-  options_.is_extended = given.Get("isExtended").ToBoolean();
-  options_.keeps_reserve = given.Get("keepsReserve").ToBoolean();
+  options_.is_extended = IsTrue(given.Get("isExtended"));
+  options_.keeps_reserve = IsTrue(given.Get("keepsReserve"));
+  options_.reserves_when_shared = IsTrue(given.Get("reservesWhenShared"));
   uint64_t wait_millis = 0;
   if (Status status = ReadInteger(given, "maxSpaceWaitMillis", 1, 60'000, &wait_millis); !status.ok()) return status;
   if (wait_millis > 0) options_.max_space_wait = std::chrono::milliseconds(wait_millis);
-  options_.allow_buffered = given.Get("allowBuffered").ToBoolean();
+  options_.allow_buffered = IsTrue(given.Get("allowBuffered"));
   options_.driven_by = DrivenBy::kCaller;
   return ReadWriteOptions(given);
 }
 
 Status NativeJournal::ReadWriteOptions(const Napi::Object& given) {
   if (const Napi::Value mode = given.Get("writeMode"); !mode.IsUndefined()) {
-    const std::string name = mode.IsString() ? mode.As<Napi::String>().Utf8Value() : "";
+    const std::string name = TextOf(mode);
     for (const WriteMode known : {WriteMode::kRing, WriteMode::kDataSync, WriteMode::kSync}) {
       if (name == WriteModeName(known)) options_.write_mode = known;
     }
@@ -111,7 +120,7 @@ Status NativeJournal::ReadWriteOptions(const Napi::Object& given) {
   if (linger_micros > 0) {
     options_.batching = std::make_shared<LingerBatching>(BatchingPolicy::Micros(linger_micros), linger_bytes);
   }
-  return Status();
+  return CheckFullyRead(given);
 }
 
 // Reports journal events to JavaScript. While Node.js shuts down, `env` is null and no event is reported.
@@ -128,12 +137,13 @@ void NativeJournal::Deliver(Napi::Env env) {
   // events queued. If Open() succeeds, it sets `recovered_` and calls WakeUp() again.
   if (!recovered_ || on_durable_.IsEmpty()) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
-  if (handed_back_.exchange(false) && lent_ != nullptr) on_handed_back_.Call({});
+  if (handed_back_.exchange(false)) DeliverHandedBack(env);
   const uint64_t durable = durable_write_sequence_;
   DeliverReads(env);
   if (durable > delivered_write_sequence_ && !env.IsExceptionPending()) {
     delivered_write_sequence_ = durable;
-    on_durable_.Call({ToNumber(env, durable), ToNumber(env, journal_->last_durable_micros())});
+    on_durable_.Call({ToNumber(env, durable), ToNumber(env, journal_->last_durable_micros()),
+                      Napi::Boolean::New(env, counted_write_sequence_ >= durable)});
   }
   Status failure;
   {
@@ -151,6 +161,14 @@ void NativeJournal::Deliver(Napi::Env env) {
     if (!blocked_on_space.ok()) on_blocked_on_space_.Call({ToError(env, blocked_on_space).Value()});
   }
   UpdateReference(env);
+}
+
+void NativeJournal::DeliverHandedBack(Napi::Env env) {
+  for (const uint64_t sublog : fast_path_.HandedBack()) {
+    // A listener ends its loan, and may end other loans too.
+    const auto loan = loans_.find(sublog);
+    if (loan != loans_.end() && !env.IsExceptionPending()) loan->second.on_handed_back.Value().Call({});
+  }
 }
 
 void NativeJournal::DeliverSpace(Napi::Env env) {
@@ -264,7 +282,7 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
   if (!CheckOpen(env)) return env.Undefined();
   usable_ = false;
   StopWatching();
-  Revoke();
+  RevokeAll();
   return Task::Start(
       env,
       [this] {
@@ -283,19 +301,26 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
 // Finishes an appending call: throws its error, or returns its write sequence number to JavaScript.
 Napi::Value NativeJournal::WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence) {
   if (!write_sequence.ok()) return Throw(env, write_sequence.status());
-  last_write_sequence_ = write_sequence.value();
+  AwaitDurable(env, write_sequence.value());
+  return ToNumber(env, write_sequence.value());
+}
+
+// Makes sure that `on_durable_` is called when the record `write_sequence` is durable.
+void NativeJournal::AwaitDurable(Napi::Env env, uint64_t write_sequence) {
+  if (write_sequence > last_write_sequence_) last_write_sequence_ = write_sequence;
   // Make up for a wake-up that OnDurable() may have skipped. If the record became durable before the assignment above,
   // OnDurable() could not know that JavaScript is waiting for the record.
-  if (durable_write_sequence_ >= write_sequence.value()) WakeUp();
+  if (durable_write_sequence_ >= write_sequence) WakeUp();
   UpdateReference(env);
-  return ToNumber(env, write_sequence.value());
 }
 
 Napi::Value NativeJournal::Append(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   Result<std::span<const uint8_t>> batch = ToBytes(info[0], "batch");
   if (!batch.ok()) return Throw(info.Env(), batch.status());
-  return WriteSequence(info.Env(), journal_->Append(batch.value()));
+  const Result<std::optional<uint64_t>> stamp = ToStamp(info[1]);
+  if (!stamp.ok()) return Throw(info.Env(), stamp.status());
+  return WriteSequence(info.Env(), journal_->Append(batch.value(), stamp.value()));
 }
 
 // Adds checksums to the batches in the first `length` bytes, then appends the batches.
@@ -311,66 +336,69 @@ Napi::Value NativeJournal::FinishAndAppend(const Napi::CallbackInfo& info) {
   return WriteSequence(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
 }
 
-// JavaScript: grantFastPath(links, link, grant, validMillis, headroomBytes, onHandedBack). Lends the leader's link to
-// the fast path's thread. Returns false if the link cannot be lent now.
+// JavaScript: grantFastPath(sublog, links, link, grant, validMillis, headroomBytes, onHandedBack). Lends the link of
+// the sublog's leader to the fast path's thread. Returns false if the link cannot be lent now.
 Napi::Value NativeJournal::GrantFastPath(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
-  const Result<FastPath::Grant> grant = ToGrant(info[2]);
-  const Result<uint64_t> valid_millis = ToInteger(info[3], "validMillis");
-  const Result<uint64_t> headroom_bytes = ToInteger(info[4], "headroomBytes");
-  for (const Status& status : {grant.status(), valid_millis.status(), headroom_bytes.status()}) {
+  const Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  const Result<FastPath::Grant> grant = ToGrant(info[3]);
+  const Result<uint64_t> valid_millis = ToInteger(info[4], "validMillis");
+  const Result<uint64_t> headroom_bytes = ToInteger(info[5], "headroomBytes");
+  for (const Status& status : {sublog.status(), grant.status(), valid_millis.status(), headroom_bytes.status()}) {
     if (!status.ok()) return Throw(env, status);
   }
-  if (lent_ != nullptr || !info[5].IsFunction()) {
-    return Throw(env, BadArgument("the previous grant must be revoked, and onHandedBack must be a function"));
+  if (loans_.contains(sublog.value()) || !info[6].IsFunction()) {
+    return Throw(env, BadArgument("the log's previous grant must be revoked, and onHandedBack must be a function"));
   }
-  const std::shared_ptr<Link> link = usable_ ? NativeLinks::Find(info[0], info[1]) : nullptr;
+  const std::shared_ptr<Link> link = usable_ ? NativeLinks::Find(info[1], info[2]) : nullptr;
   const std::shared_ptr<Connection> connection = link == nullptr ? nullptr : link->Lend();
   if (connection == nullptr) return Napi::Boolean::New(env, false);
-  const Status status =
-      fast_path_.Grant(*journal_, connection, grant.value(), valid_millis.value(), headroom_bytes.value());
+  const Status status = fast_path_.Grant(*journal_, sublog.value(), connection, grant.value(), valid_millis.value(),
+                                         headroom_bytes.value());
   if (!status.ok()) {
     link->TakeBack(false);
     return status.is_short() ? Throw(env, status) : Napi::Boolean::New(env, false);
   }
-  lent_ = link;
-  on_handed_back_ = Napi::Persistent(info[5].As<Napi::Function>());
-  if (watch_ != nullptr) watch_->Await(0);
+  loans_.emplace(sublog.value(), Loan{link, Napi::Persistent(info[6].As<Napi::Function>())});
+  if (loans_.size() == 1 && watch_ != nullptr) watch_->Await(0);
   return Napi::Boolean::New(env, true);
 }
 
-// JavaScript: renewFastPath(validMillis, headroomBytes). Extends the grant. Like revokeFastPath(), returns the fast
-// path's progress since the last report, or null if there is no grant.
+// JavaScript: renewFastPath(sublog, validMillis, headroomBytes). Extends the sublog's grant. Like revokeFastPath(),
+// returns the fast path's progress since the last report, or null if the sublog has no grant.
 Napi::Value NativeJournal::RenewFastPath(const Napi::CallbackInfo& info) {
-  const Result<uint64_t> valid_millis = ToInteger(info[0], "validMillis");
-  const Result<uint64_t> headroom_bytes = ToInteger(info[1], "headroomBytes");
-  for (const Status& status : {valid_millis.status(), headroom_bytes.status()}) {
+  const Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  const Result<uint64_t> valid_millis = ToInteger(info[1], "validMillis");
+  const Result<uint64_t> headroom_bytes = ToInteger(info[2], "headroomBytes");
+  for (const Status& status : {sublog.status(), valid_millis.status(), headroom_bytes.status()}) {
     if (!status.ok()) return Throw(info.Env(), status);
   }
-  if (lent_ == nullptr) return info.Env().Null();
-  return Report(info.Env(), fast_path_.Renew(valid_millis.value(), headroom_bytes.value()));
+  if (!loans_.contains(sublog.value())) return info.Env().Null();
+  return Report(info.Env(), fast_path_.Renew(sublog.value(), valid_millis.value(), headroom_bytes.value()));
 }
 
 Napi::Value NativeJournal::RevokeFastPath(const Napi::CallbackInfo& info) {
-  const std::optional<FastPath::Progress> progress = Revoke();
-  return progress ? Report(info.Env(), *progress) : info.Env().Null();
+  const Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(info.Env(), sublog.status());
+  if (!loans_.contains(sublog.value())) return info.Env().Null();
+  const FastPathThread::Revoked revoked = Revoke(sublog.value());
+  // JavaScript must now acknowledge the unfinished records itself, even if the fast path goes on for other logs.
+  if (revoked.last_unfinished != 0) AwaitDurable(info.Env(), revoked.last_unfinished);
+  return Report(info.Env(), revoked.progress);
 }
 
-// Ends the grant, if there is one. The event loop then reads the link and watches for completed writes again.
-std::optional<FastPath::Progress> NativeJournal::Revoke() {
-  if (lent_ == nullptr) return std::nullopt;
-  FastPathThread::Revoked revoked = fast_path_.Revoke();
-  handed_back_ = false;
-  on_handed_back_.Reset();
-  std::exchange(lent_, nullptr)->TakeBack(revoked.was_handed_back);
-  if (watch_ != nullptr) watch_->Await(UV_READABLE);
-  return std::move(revoked.progress);
+// Ends a grant. The event loop then reads the link again. After the last grant, it also watches for completed writes.
+FastPathThread::Revoked NativeJournal::Revoke(uint64_t sublog) {
+  FastPathThread::Revoked revoked = fast_path_.Revoke(sublog);
+  loans_.extract(sublog).mapped().link->TakeBack(revoked.was_handed_back);
+  if (loans_.empty() && watch_ != nullptr) watch_->Await(UV_READABLE);
+  return revoked;
 }
 
 // Converts the fast path's progress into the result of renewFastPath() or revokeFastPath().
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
   // Avoid a needless call of `on_durable_`: the result already says which of the fast path's records are durable.
-  // But if JavaScript has appended a record and still waits for it, only `on_durable_` can end the wait.
+  // But if JavaScript still waits for a record, perhaps of another log, only `on_durable_` can end the wait.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);
@@ -447,12 +475,15 @@ Napi::Value NativeJournal::Apply(const Napi::CallbackInfo& info) {
   return WriteSequence(info.Env(), journal_->Apply(changes));
 }
 
+// JavaScript: read(sublog, fromIndex, maxBytes, memory, asStubs, isUnstamped).
 Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   const Result<ReadRequest> request = ToReadRequest(info);
   if (!request.ok()) return Throw(info.Env(), request.status());
   const auto [sublog, index, max_bytes] = request.value();
-  return ReadPlanned(info.Env(), journal_->PlanRead(sublog, index, max_bytes, info[4].ToBoolean()), info[3]);
+  Result<ReadPlan> plan = journal_->PlanRead(sublog, index, max_bytes, IsTrue(info[4]));
+  if (plan.ok()) plan.value().is_unstamped = IsTrue(info[5]);
+  return ReadPlanned(info.Env(), std::move(plan), info[3]);
 }
 
 Napi::Value NativeJournal::ReadThrough(const Napi::CallbackInfo& info) {
@@ -507,6 +538,10 @@ Napi::Value NativeJournal::FindBulk(const Napi::CallbackInfo& info) {
   return found;
 }
 
+void NativeJournal::PrepareWhileIdle(const Napi::CallbackInfo& info) {
+  if (CheckOpen(info.Env())) journal_->PrepareWhileIdle(info[0].As<Napi::Number>().Uint32Value());
+}
+
 void NativeJournal::GiveUpFreeSegments(const Napi::CallbackInfo& info) {
   if (CheckOpen(info.Env())) journal_->GiveUpFreeSegments();
 }
@@ -536,7 +571,9 @@ Napi::Value NativeJournal::Repair(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   Result<std::span<const uint8_t>> batch = ToBytes(info[0], "batch");
   if (!batch.ok()) return Throw(info.Env(), batch.status());
-  return WriteSequence(info.Env(), journal_->Repair(batch.value()));
+  const Result<std::optional<uint64_t>> stamp = ToStamp(info[1]);
+  if (!stamp.ok()) return Throw(info.Env(), stamp.status());
+  return WriteSequence(info.Env(), journal_->Repair(batch.value(), stamp.value()));
 }
 
 Napi::Value NativeJournal::Damage(const Napi::CallbackInfo& info) {

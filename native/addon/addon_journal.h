@@ -5,13 +5,16 @@
 // function of Node-API. At most one call of that function is queued, and one call can report many events.
 //
 // While the fast path (link/fast_path.h) has a grant, the fast path's thread watches the ring in place of the event
-// loop. A completed write then wakes JavaScript only if JavaScript is waiting for a record that it appended itself.
+// loop. A completed write then wakes JavaScript only if JavaScript is waiting for a record: one that it appended
+// itself, or one that was still unfinished when the grant of its log ended. So a log without a grant hears of all its
+// records, whichever other logs have grants.
 #ifndef SCRIPTORIUM_ADDON_JOURNAL_H_
 #define SCRIPTORIUM_ADDON_JOURNAL_H_
 
 #include <napi.h>
 
 #include <atomic>
+#include <map>
 #include <mutex>
 #include <thread>
 #include <utility>
@@ -56,6 +59,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
                         InstanceMethod<&NativeJournal::CanTruncateFrom>("canTruncateFrom"),
                         InstanceMethod<&NativeJournal::FindBulk>("findBulk"),
+                        InstanceMethod<&NativeJournal::PrepareWhileIdle>("prepareWhileIdle"),
                         InstanceMethod<&NativeJournal::GiveUpFreeSegments>("giveUpFreeSegments"),
                         InstanceMethod<&NativeJournal::Reclaim>("reclaim"),
                         InstanceMethod<&NativeJournal::Repair>("repair"),
@@ -90,12 +94,18 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     PendingRead* read;
     Status status;
   };
+  // A link that is lent to the fast path.
+  struct Loan {
+    std::shared_ptr<Link> link;
+    Napi::FunctionReference on_handed_back;
+  };
   Status ReadOptions(const Napi::Object& given);
   Status ReadWriteOptions(const Napi::Object& given);
 
   // The journal calls these listener methods from any thread, including the JavaScript thread.
   void OnDurable(uint64_t write_sequence) override {
     const bool is_taken = fast_path_.OnDurable(write_sequence);
+    if (is_taken) counted_write_sequence_ = write_sequence;
     durable_write_sequence_ = write_sequence;
     // Do not wake JavaScript if the fast path has handled the event, and JavaScript already knows that all of its own
     // records are durable.
@@ -136,9 +146,13 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   }
   // Submits the waiting writes and handles the completed ones, on the JavaScript thread.
   void Drive();
-  std::optional<FastPath::Progress> Revoke();
+  FastPathThread::Revoked Revoke(uint64_t sublog);
+  void RevokeAll() {
+    while (!loans_.empty()) Revoke(loans_.begin()->first);
+  }
   Napi::Value Report(Napi::Env env, const FastPath::Progress& progress);
 
+  void DeliverHandedBack(Napi::Env env);
   void DeliverReads(Napi::Env env);
   void DeliverDamage(Napi::Env env);
   void DeliverSpace(Napi::Env env);
@@ -169,6 +183,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value SublogState(const Napi::CallbackInfo& info);
   Napi::Value FindBulk(const Napi::CallbackInfo& info);
   void Reclaim(const Napi::CallbackInfo& info);
+  void PrepareWhileIdle(const Napi::CallbackInfo& info);
   void GiveUpFreeSegments(const Napi::CallbackInfo& info);
   Napi::Value Sublogs(const Napi::CallbackInfo& info);
   Napi::Value Repair(const Napi::CallbackInfo& info);
@@ -177,6 +192,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value Stats(const Napi::CallbackInfo& info);
 
   Napi::Value WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence);
+  void AwaitDurable(Napi::Env env, uint64_t write_sequence);
   bool CheckOpen(Napi::Env env) {
     if (!usable_) Throw(env, Status(Code::kClosed, "the journal is not open"));
     return usable_;
@@ -189,7 +205,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void ShutDown() {
     usable_ = false;
     StopWatching();
-    Revoke();
+    RevokeAll();
     if (reads_ != nullptr) reads_->Stop();
     if (journal_ != nullptr) (void)journal_->Close();
     fast_path_.Stop();
@@ -213,20 +229,19 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::FunctionReference on_damage_;
   Napi::FunctionReference on_space_;
   Napi::FunctionReference on_blocked_on_space_;
-  Napi::FunctionReference on_handed_back_;
   std::atomic<bool> handed_back_{false};
   FastPathThread fast_path_{[this] {
     handed_back_ = true;
     WakeUp();
   }};
-  std::shared_ptr<Link> lent_;  // The link that is lent to the fast path. Null while there is no grant.
+  std::map<uint64_t, Loan> loans_;  // By sublog. There is one for each grant.
   std::unique_ptr<Journal> journal_;
   std::unique_ptr<ReadQueue> reads_;
   bool opened_ = false;                                // True once open() was called.
   bool recovered_ = false;                             // True once open() has succeeded. Stays true after close().
   bool usable_ = false;                                // True from a successful open() until close().
   bool referenced_ = false;                            // True while this journal keeps the process alive.
-  std::atomic<uint64_t> last_write_sequence_{0};       // The last record that JavaScript has appended.
+  std::atomic<uint64_t> last_write_sequence_{0};       // The last record that JavaScript has to hear of.
   std::atomic<uint64_t> delivered_write_sequence_{0};  // The last record that JavaScript knows to be durable.
   bool failure_delivered_ = false;
   size_t pending_reads_ = 0;
@@ -241,6 +256,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Wake wake_;
   std::atomic<bool> is_wake_queued_{false};  // True while a call of `wake_` is queued.
   std::atomic<uint64_t> durable_write_sequence_{0};
+  std::atomic<uint64_t> counted_write_sequence_{0};  // The last sync whose duration the fast path reports.
   std::mutex mutex_;  // Guards the fields below, which the journal's threads write.
   Status failure_;
   std::vector<AnsweredRead> answered_;

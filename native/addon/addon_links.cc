@@ -5,6 +5,7 @@
 #include <fcntl.h>
 
 #include <utility>
+#include <vector>
 
 #include "addon/addon_tls.h"
 #include "addon/addon_values.h"
@@ -61,6 +62,20 @@ void Link::TakeBack(bool was_handed_back) {
   watch_->Soon();  // Deliver the frames that are already buffered. No socket event will announce them.
 }
 
+bool Link::GiveTo(ReadServer& server, uint64_t shard, ReadRights rights) {
+  if (!is_reading() || reply_.is_held()) return false;
+  served_ = server.Serve(shard, connection_, rights);
+  if (served_ == nullptr) return false;
+  is_lent_ = true;
+  Update();
+  return true;
+}
+
+bool Link::CollectPassed() {
+  if (watch_ != nullptr && served_->TakeNews()) watch_->Soon();
+  return watch_ != nullptr;
+}
+
 void Link::OnEvents(Napi::Env env, int events) {
   if ((events & UV_WRITABLE) != 0) connection_->Flush();
   if ((events & LoopWatch::kTimeout) != 0 && reply_.is_held()) {
@@ -75,6 +90,7 @@ void Link::OnEvents(Napi::Env env, int events) {
     if (!env.IsExceptionPending()) links_.DeliverQuorum(env);
     if (is_reading() && !env.IsExceptionPending()) DeliverState(env);
   }
+  if (served_ != nullptr) DeliverPassed(env);
   if (watch_ == nullptr) return;
   if (env.IsExceptionPending()) watch_->Soon();
   Update();
@@ -99,15 +115,31 @@ void Link::DeliverItems(Napi::Env env) {
       ReleaseReply();
     } else {
       if (item.kind == Kind::kMessage) reply_.Pass(item.bytes);
-      const bool fits = kEventHeaderBytes + item.bytes.size() <= links_.events_.size();
-      if (!fits) own_memory = Napi::Buffer<uint8_t>::Copy(env, item.bytes.data(), item.bytes.size());
-      links_.Queue(id_, static_cast<NativeLinks::Event>(item.kind), item.code,
-                   item.bytes.first(fits ? item.bytes.size() : 0));
+      own_memory = QueueItem(env, item);
       reader.Pop();
       owes_item_ = false;
     }
     links_.Deliver(env, own_memory);
   }
+}
+
+// Delivers the frames that the read server has passed on, and after the last of them the end of the link.
+void Link::DeliverPassed(Napi::Env env) {
+  const bool has_input_ended = served_->has_input_ended();
+  for (const ReaderLink::Passed& passed : served_->TakePassed()) {
+    if (watch_ == nullptr || env.IsExceptionPending()) return;
+    links_.Deliver(env, QueueItem(env, {passed.kind, passed.code, passed.bytes}));
+  }
+  if (has_input_ended && watch_ != nullptr && !env.IsExceptionPending()) DeliverState(env);
+}
+
+// Adds the event for `item` to the shared buffer. Returns a copy of the item's bytes if they do not fit there.
+Napi::Value Link::QueueItem(Napi::Env env, const FrameReader::Item& item) {
+  const bool fits = kEventHeaderBytes + item.bytes.size() <= links_.events_.size();
+  links_.Queue(id_, static_cast<NativeLinks::Event>(item.kind), item.code,
+               item.bytes.first(fits ? item.bytes.size() : 0));
+  if (fits) return {};
+  return Napi::Buffer<uint8_t>::Copy(env, item.bytes.data(), item.bytes.size());
 }
 
 // Reports changes of the link's state to JavaScript: part of a message has arrived, the peer has finished sending, or
@@ -139,6 +171,12 @@ void Link::ReleaseReply() {
 
 // Tells the event loop which socket events to wait for in the link's current state.
 void Link::Update() {
+  if (served_ != nullptr) {
+    watch_->Await(0);
+    // The read server's thread sends the outbox, and notices that the link has closed.
+    if (connection_->outbox_bytes() > 0 || (connection_->is_closed() && !has_reported_close_)) served_->WakeServer();
+    return;
+  }
   const bool is_open = connection_->input() == Connection::State::kOpen;
   watch_->Await((!is_lent_ && is_open ? UV_READABLE : 0) | (connection_->outbox_bytes() > 0 ? UV_WRITABLE : 0));
   if (!is_lent_ && connection_->is_closed() && !has_reported_close_) watch_->Soon();
@@ -147,6 +185,7 @@ void Link::Update() {
 void Link::Close() {
   std::exchange(watch_, nullptr)->Stop();
   connection_->Abort();
+  if (served_ != nullptr) served_->Leave();
 }
 
 Napi::Function NativeLinks::Class(Napi::Env env) {
@@ -155,7 +194,8 @@ Napi::Function NativeLinks::Class(Napi::Env env) {
       {InstanceMethod<&NativeLinks::Open>("open"), InstanceMethod<&NativeLinks::Send>("send"),
        InstanceMethod<&NativeLinks::End>("end"), InstanceMethod<&NativeLinks::Close>("close"),
        InstanceMethod<&NativeLinks::Received>("received"), InstanceMethod<&NativeLinks::OutboxBytes>("outboxBytes"),
-       InstanceMethod<&NativeLinks::AwaitQuorum>("awaitQuorum")});
+       InstanceMethod<&NativeLinks::AwaitQuorum>("awaitQuorum"),
+       InstanceMethod<&NativeLinks::SendTogether>("sendTogether")});
 }
 
 std::shared_ptr<Link> NativeLinks::Find(const Napi::Value& links, const Napi::Value& id) {
@@ -210,7 +250,7 @@ Napi::Value NativeLinks::Open(const Napi::CallbackInfo& info) {
   if (tls == nullptr && !info[6].IsNull()) return Throw(env, BadArgument("session must be established, or null"));
   const int own = descriptor.value() > INT32_MAX ? -1 : fcntl(static_cast<int>(descriptor.value()), F_DUPFD_CLOEXEC, 3);
   if (own < 0) return ToNumber(env, 0);
-  const Connection::Options options{info[1].ToBoolean(), max_frame.value(), max_outbox.value()};
+  const Connection::Options options{IsTrue(info[1]), max_frame.value(), max_outbox.value()};
   const auto connection = std::make_shared<Connection>(own, options, std::move(tls));
   if (!has_hook_) has_hook_ = napi_add_env_cleanup_hook(env, OnEnvironmentEnd, this) == napi_ok;
   const auto link = std::make_shared<Link>(*this, ++last_id_, connection);
@@ -240,6 +280,21 @@ Napi::Value NativeLinks::Send(const Napi::CallbackInfo& info) {
     }
     if (link != nullptr) link->Update();
   }
+  return Napi::Boolean::New(info.Env(), is_queued);
+}
+
+// JavaScript: sendTogether(link, ...payloads). Sends a binary frame for each payload, with one system call if possible.
+// Returns false in the same cases as send().
+Napi::Value NativeLinks::SendTogether(const Napi::CallbackInfo& info) {
+  std::vector<std::span<const uint8_t>> payloads;
+  for (size_t at = 1; at < info.Length(); ++at) {
+    const Result<std::span<const uint8_t>> payload = ToBytes(info[at], "payload");
+    if (!payload.ok()) return Throw(info.Env(), payload.status());
+    payloads.push_back(payload.value());
+  }
+  Link* link = LinkOf(info[0]);
+  const bool is_queued = link != nullptr && link->connection_->SendTogether(payloads);
+  if (link != nullptr) link->Update();
   return Napi::Boolean::New(info.Env(), is_queued);
 }
 

@@ -12,6 +12,7 @@
 #include "addon/addon_loop.h"
 #include "link/connection.h"
 #include "link/held_reply.h"
+#include "reads/read_server.h"
 
 namespace scriptorium::addon {
 
@@ -29,12 +30,19 @@ class Link : public std::enable_shared_from_this<Link> {
   // Resumes reading after Lend(). `was_handed_back` is true if the fast path itself gave the link back, for example
   // because it met a frame that it cannot handle.
   void TakeBack(bool was_handed_back);
+  // Gives the connection to the read server's thread, for the rest of the link's life. The event loop then delivers
+  // only the frames which that thread passes on. Returns false if the link cannot be given away.
+  bool GiveTo(ReadServer& server, uint64_t shard, ReadRights rights);
+  // Schedules the delivery of whatever the read server's thread has passed on. Returns false if the link is closed.
+  bool CollectPassed();
 
  private:
   friend class NativeLinks;
   bool Start(Napi::Env env);
   void OnEvents(Napi::Env env, int events);
   void DeliverItems(Napi::Env env);
+  void DeliverPassed(Napi::Env env);
+  Napi::Value QueueItem(Napi::Env env, const FrameReader::Item& item);
   void DeliverState(Napi::Env env);
   void ReleaseReply();
   void Update();
@@ -46,6 +54,7 @@ class Link : public std::enable_shared_from_this<Link> {
   std::shared_ptr<Connection> connection_;
   LoopWatch* watch_ = nullptr;  // Null once the link is closed.
   HeldReply reply_;
+  std::shared_ptr<ReaderLink> served_;  // Set after GiveTo(). The link then counts as lent.
   uint64_t seen_bytes_ = 0;  // Number of bytes that had been received at the last DeliverState().
   bool is_lent_ = false;
   // True from when the fast path hands the link back until the event loop has delivered a frame. The link is not lent
@@ -72,6 +81,7 @@ class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
 
   Napi::Value Open(const Napi::CallbackInfo& info);
   Napi::Value Send(const Napi::CallbackInfo& info);
+  Napi::Value SendTogether(const Napi::CallbackInfo& info);
   void End(const Napi::CallbackInfo& info);
   void Close(const Napi::CallbackInfo& info);
   Napi::Value Received(const Napi::CallbackInfo& info);

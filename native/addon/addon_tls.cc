@@ -11,8 +11,6 @@ constexpr napi_type_tag kTlsSessionTag = {0x51d9e3b7082c4f6a, 0x8a47c1f95e20b3d4
 
 using ExternalContext = Napi::External<TlsContext>;
 
-std::string TextOf(const Napi::Value& value) { return value.IsString() ? value.As<Napi::String>().Utf8Value() : ""; }
-
 // Empties `queue` into a new Buffer. Returns null if the queue is empty.
 Napi::Value TakeAll(Napi::Env env, ByteQueue& queue) {
   const Napi::Value bytes =
@@ -55,7 +53,7 @@ NativeTlsSession::NativeTlsSession(const Napi::CallbackInfo& info) : ObjectWrap(
     Throw(info.Env(), BadArgument("context must come from makeTlsContext"));
     return;
   }
-  const TlsSession::Options options{info[1].ToBoolean(), TextOf(info[2]), TextOf(info[3])};
+  const TlsSession::Options options{IsTrue(info[1]), TextOf(info[2]), TextOf(info[3])};
   session_ = TlsSession::Make(*info[0].As<ExternalContext>().Data(), options);
   if (session_ == nullptr) {
     Throw(info.Env(), Status(Code::kExhausted, "no memory for a TLS session"));

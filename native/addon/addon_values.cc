@@ -39,6 +39,17 @@ Napi::Value Throw(Napi::Env env, const Status& status) {
 
 Status BadArgument(const std::string& what) { return Status(Code::kBadOption, what); }
 
+bool IsTrue(const Napi::Value& value) { return value.IsBoolean() && value.As<Napi::Boolean>().Value(); }
+
+std::string TextOf(const Napi::Value& value) { return value.IsString() ? value.As<Napi::String>().Utf8Value() : ""; }
+
+Status CheckFullyRead(const Napi::Object& object) {
+  // Termination is never undone. So if Node-API can still look at the object, all earlier reads have succeeded.
+  napi_value prototype;
+  if (napi_get_prototype(object.Env(), object, &prototype) == napi_ok) return Status();
+  return Status(Code::kClosed, "the thread is being terminated");
+}
+
 Result<uint64_t> ToInteger(const Napi::Value& value, const char* name) {
   const double number = value.IsNumber() ? value.As<Napi::Number>().DoubleValue() : -1;
   if (!(number >= 0) || number > static_cast<double>(kMaxInteger) || number != std::floor(number)) {
@@ -73,7 +84,7 @@ Result<Id128> ToId(const Napi::Value& value, const char* name) {
 }
 
 Result<std::string> ToScribeId(const Napi::Value& value) {
-  std::string text = value.IsString() ? value.As<Napi::String>().Utf8Value() : "";
+  std::string text = TextOf(value);
   if (text.empty() || text.size() > kMaxScribeIdBytes) {
     return BadArgument("scribeId must be a string of 1 to 64 bytes");
   }
@@ -89,7 +100,7 @@ Result<std::span<const uint8_t>> ToBytes(const Napi::Value& value, const char* n
 }
 
 Result<std::string> ToDirectory(const Napi::Value& value) {
-  std::string directory = value.IsString() ? value.As<Napi::String>().Utf8Value() : "";
+  std::string directory = TextOf(value);
   if (directory.empty() || directory.find('\0') != std::string::npos) {
     return BadArgument("directory must be a non-empty string");
   }
@@ -132,6 +143,7 @@ Result<Change> ToChange(const Napi::Value& value) {
   }
   if (const auto batch = bytes("batch")) change.batch = {const_cast<uint8_t*>(batch->data()), batch->size()};
   change.value = bytes("value");
+  if (status.ok()) status = CheckFullyRead(given);
   return status.ok() ? Result<Change>(change) : status;
 }
 
@@ -389,10 +401,12 @@ Result<FastPath::Grant> ToGrant(const Napi::Value& value) {
                         .lease_millis = number(given, "leaseMillis"),
                         .max_lease_millis = number(given, "maxLeaseMillis"),
                         .unfinished = {}};
+  if (given.Get("quotaBytes").IsNumber()) grant.quota_bytes = number(given, "quotaBytes");
   for (uint32_t at = 0; at < writes.As<Napi::Array>().Length(); ++at) {
     const Napi::Value write = writes.As<Napi::Array>().Get(at);
     grant.unfinished.push_back({number(write, "writeSequence"), number(write, "tail")});
   }
+  if (status.ok()) status = CheckFullyRead(given);
   return status.ok() ? Result<FastPath::Grant>(std::move(grant)) : status;
 }
 

@@ -1,5 +1,9 @@
 // Converts values between JavaScript and the storage engine. Functions that take a JavaScript value check it, and
 // return BAD_OPTION if it is invalid. Their parameter `name` is what the error message calls the value.
+//
+// Another thread can terminate the JavaScript thread in the middle of any call. From then on, Node-API returns an empty
+// value for each property, coercion and new buffer. An empty value passes for `undefined`, and any other use of it
+// aborts the process. So test the type of a value instead of coercing it, and call CheckFullyRead() before acting.
 #ifndef SCRIPTORIUM_ADDON_VALUES_H_
 #define SCRIPTORIUM_ADDON_VALUES_H_
 
@@ -23,6 +27,12 @@ Napi::Error ToError(Napi::Env env, const Status& status);
 // Throws `status` as a JavaScript error when control returns to JavaScript. Returns `undefined`.
 Napi::Value Throw(Napi::Env env, const Status& status);
 Status BadArgument(const std::string& what);
+// Returns false for every value but `true`.
+bool IsTrue(const Napi::Value& value);
+// Returns an empty string if `value` is not a string.
+std::string TextOf(const Napi::Value& value);
+// Fails if the thread was terminated while the properties of `object` were read, so that some only seemed to be absent.
+Status CheckFullyRead(const Napi::Object& object);
 // Accepts integers from 0 to 2^53-1.
 Result<uint64_t> ToInteger(const Napi::Value& value, const char* name);
 // Reads the optional property `name` of `object` into `*value`. Leaves `*value` unchanged if the property is undefined.

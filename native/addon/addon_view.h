@@ -59,8 +59,8 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
     const Result<ReadRequest> request = ToReadRequest(info);
     if (!request.ok()) return Rejected(info.Env(), request.status());
     const auto [sublog, index, max_bytes] = request.value();
-    Result<ReadPlan> plan = info[3].ToBoolean() ? PlanThrough(view->index(), view->end(), sublog, index, max_bytes)
-                                                : PlanFrom(view->index(), view->end(), sublog, index, max_bytes, false);
+    Result<ReadPlan> plan = IsTrue(info[3]) ? PlanThrough(view->index(), view->end(), sublog, index, max_bytes)
+                                            : PlanFrom(view->index(), view->end(), sublog, index, max_bytes, false);
     if (!plan.ok()) return Rejected(info.Env(), plan.status());
     auto bytes = std::make_shared<std::vector<uint8_t>>(plan.value().bytes);
     return Task::Start(

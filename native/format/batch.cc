@@ -102,6 +102,12 @@ void LimitCount(uint8_t* batch, uint32_t count) {
   Store<uint32_t>(batch + 52, Crc32c(batch, 52));
 }
 
+void SetSublog(uint8_t* batch, uint64_t sublog) {
+  if (Load<uint64_t>(batch + 8) == sublog) return;
+  Store<uint64_t>(batch + 8, sublog);
+  Store<uint32_t>(batch + 52, Crc32c(batch, 52));
+}
+
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes) {
   SCRIPTORIUM_ASSERT(bytes.size() >= known.bytes(), "the buffer holds the whole lost batch");
   uint8_t* at = bytes.data();

@@ -27,8 +27,8 @@ inline constexpr uint8_t kBatchOutOfLineValue = 6;
 inline constexpr uint8_t kBatchPlan = 7;
 inline constexpr uint8_t kBatchLastKind = 7;
 
-// Returns true for a bulk batch: one that carries an out-of-line value, or the plan from which scribes build a data
-// blob. Only scribes need that content (src/wire/batch/bulk.ts).
+// Returns true for a bulk batch: one that carries an out-of-line value, or a plan, which only earlier builds wrote.
+// Only scribes get that content (src/wire/batch/bulk.ts).
 //
 // A bulk batch has exactly one entry. After the entry's 4-byte length comes the place field, which holds the id of a
 // data blob, an offset and a length. A checksum of the place field follows, and then the large content. A stub is a
@@ -82,6 +82,10 @@ bool MakeStub(std::span<uint8_t> start);
 // Lowers the entry count of a valid batch to at most `count`, and updates the header's checksum. This is needed when a
 // log was truncated inside the batch. The bytes of the dropped entries stay in the content, where readers ignore them.
 void LimitCount(uint8_t* batch, uint32_t count);
+
+// Changes the sublog in the header of a valid batch, and updates the header's checksum. The batches of a shard say
+// sublog 0 everywhere except in a scribe's journal, which "stamps" them with the number of their log.
+void SetSublog(uint8_t* batch, uint64_t sublog);
 
 // Overwrites the header of the damaged batch in `bytes` with one that marks the batch as lost. The other fields come
 // from `known`. The content checksum is wrong on purpose, so that readers still reject the batch after compaction has

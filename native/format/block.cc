@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/little_endian.h"
+#include "format/batch.h"
 #include "format/prior_content.h"
 #include "format/sector_sums.h"
 
@@ -119,6 +120,7 @@ uint32_t BlockBuffer::Append(RecordType type, uint64_t sublog, uint64_t ordinal,
   for (size_t at = 0; at < payload.size(); at += kCopyBytes) {
     const size_t count = std::min(kCopyBytes, payload.size() - at);
     std::memcpy(bytes_.data() + used_, payload.data() + at, count);
+    if (at == 0 && HoldsBatch(type) && count >= kBatchHeaderBytes) SetSublog(bytes_.data() + used_, sublog);
     used_ += count;
     if (used_ >= summed_ + kCopyBytes) SumSectors(used_);
   }

@@ -123,6 +123,7 @@ class BlockBuffer {
   void Begin(Position position, uint64_t sequence, size_t limit, size_t alignment);
   bool Fits(size_t payload_bytes) const { return used_ + RecordBytes(payload_bytes) <= limit_; }
   // Adds a record, and returns the offset of its payload in the block. The caller must first check Fits().
+  // The copy of a batch is stamped with `sublog` (see SetSublog()), so that it always agrees with its record.
   uint32_t Append(RecordType type, uint64_t sublog, uint64_t ordinal, std::span<const uint8_t> payload);
   // Pads the block and writes its header, after which data() is ready for the disk. `prior` describes the old content
   // of the file, and is needed for BlockHeader::same_sectors. Adds each sector's checksum to `sums`, if not null.

@@ -67,11 +67,10 @@ Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorCo
 
 // Prepares a file that has never been a segment. Recovery recognizes unwritten sectors by their zeros, so everything
 // after the headers must read as zeros. Writes the headers and the zeros. The zeros are skipped if the file system
-// reports the whole range as a hole, because a hole already reads as zeros.
-Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
+// reports the whole range as a hole, because a hole already reads as zeros, or if the file is a prepared free segment.
+Status UseNew(File& file, bool is_prepared, const SegmentHeader& header, const std::atomic<bool>* abandon) {
   const uint64_t front = RoundUp(2 * kSegmentHeaderBytes, header.alignment);
-  const Hole hole = file.NextHole(front);
-  const bool is_blank = hole.begin == front && hole.end == header.segment_bytes;
+  const bool is_blank = is_prepared || IsOneHole(file, front, header.segment_bytes);
   return FillSegment(file, header, is_blank ? front : header.segment_bytes, abandon);
 }
 
@@ -94,14 +93,29 @@ Status CheckFreeSegment(FileSystem& files, const std::string& directory, uint64_
   return file.value()->Reuse(bytes);
 }
 
+Status CreatePreparedFreeSegment(FileSystem& files, const std::string& directory, uint64_t temporary, uint64_t number,
+                                 uint64_t bytes, bool direct) {
+  const std::string path = JoinPath(directory, FreeSegmentName(temporary));
+  Result<std::unique_ptr<File>> file = EnsureSpace(files, path, bytes, direct);
+  if (!file.ok()) return file.status();
+  Status status = IsOneHole(*file.value(), 0, bytes)
+                      ? file.value()->Sync()
+                      : Status(Code::kBadOption, path + ": the file system does not report holes");
+  // The directory is not synced, because the file is a valid free segment under either name.
+  if (status.ok()) status = files.Rename(path, JoinPath(directory, FreeSegmentName(number)));
+  if (!status.ok()) (void)files.Remove(path);
+  return status;
+}
+
 Result<MadeSegment> UseFreeSegment(FileSystem& files, const std::string& directory, uint64_t free_segment,
                                    SegmentHeader header, bool direct, const std::atomic<bool>* abandon) {
   const std::string path = JoinPath(directory, FreeSegmentName(free_segment));
   Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kReadWrite, direct);
   if (!file.ok()) return file.status();
   PriorContent prior;
-  Status status = free_segment >= kFirstNewFreeSegment ? UseNew(*file.value(), header, abandon)
-                                                       : Recycle(*file.value(), free_segment, &header, &prior, abandon);
+  Status status = free_segment < kFirstPreparedFreeSegment
+                      ? Recycle(*file.value(), free_segment, &header, &prior, abandon)
+                      : UseNew(*file.value(), IsPreparedFreeSegment(free_segment), header, abandon);
   if (status.ok()) status = files.Rename(path, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);
   if (!status.ok()) return status;

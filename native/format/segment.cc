@@ -173,13 +173,18 @@ Status FillSegment(File& file, const SegmentHeader& header, uint64_t end, const 
   return file.Sync();
 }
 
-Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct) {
+Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct,
+                      bool defers_zeros) {
   const std::string temporary = JoinPath(directory, kPrepareName);
   Result<std::unique_ptr<File>> file = EnsureSpace(files, temporary, header.segment_bytes, direct);
   if (!file.ok()) return file.status();
-  // Fill the whole file with zeros now, while no append is waiting for it. An append then only overwrites data and
-  // changes no metadata of the file system, which would cost a second flush.
-  Status status = FillSegment(*file.value(), header, header.segment_bytes, nullptr);
+  // Fill the file with zeros now, while no append is waiting for it. An append then only overwrites data and changes no
+  // metadata of the file system, which would cost a second flush. Zeros that are written later keep their distance from
+  // the end of the log (write/zero_filler.h), so the first blocks need theirs now in any case.
+  constexpr uint64_t kFirstBlocksBytes = 1 << 20;
+  uint64_t end = header.segment_bytes;
+  if (defers_zeros && IsOneHole(*file.value(), 0, end)) end = std::min(end, header.blocks_begin() + kFirstBlocksBytes);
+  Status status = FillSegment(*file.value(), header, end, nullptr);
   if (status.ok()) status = files.Rename(temporary, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);
   // If disk space or another resource ran out, remove the temporary file to free its space. If the rename has already

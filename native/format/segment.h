@@ -101,7 +101,9 @@ Result<std::unique_ptr<File>> EnsureSpace(FileSystem& files, const std::string& 
 // `*abandon` becomes true.
 Status FillSegment(File& file, const SegmentHeader& header, uint64_t end, const std::atomic<bool>* abandon);
 // Creates the first segment of a directory. Returns NO_SPACE if the disk is full; the call may be repeated.
-Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct);
+// With `defers_zeros`, only the beginning of the file is filled with zeros, if the file system reports holes.
+Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct,
+                      bool defers_zeros = false);
 
 }  // namespace scriptorium
 

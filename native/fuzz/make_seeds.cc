@@ -9,6 +9,7 @@
 #include "format/trailer.h"
 #include "link/websocket.h"
 #include "test/support/appends.h"
+#include "test/support/blobs.h"
 #include "test/support/fixture.h"
 
 using namespace scriptorium;
@@ -89,6 +90,17 @@ void WriteLink() {
   Write("link_fuzz", "appends", 30, bytes);
 }
 
+void WriteBlobReads() {
+  const uint8_t key[] = {7};
+  Bytes frames;
+  for (const Bytes& frame : {MakeReadRanges(1, {{1, 3, 6}, {2, 4, 2}}, key), MakeReadBlob(2, {1, 8, 2})}) {
+    frames.insert(frames.end(), {132, static_cast<uint8_t>(frame.size())});
+    frames.insert(frames.end(), frame.begin(), frame.end());
+  }
+  Write("blob_reads_fuzz", "frames", 15, frames);
+  Write("blob_reads_fuzz", "damaged", 255, Bytes{1, 1, 0, 2, 5, 1, 4, 2, 2, 0, 7, 2, 3, 0, 80, 4, 0, 200});
+}
+
 }  // namespace
 
 int main(int count, char** given) {
@@ -97,6 +109,7 @@ int main(int count, char** given) {
   Write("batch_fuzz", "three-entries", 1, MakeBatch(7, 2, 5, 3, 20));
   Write("batch_fuzz", "no-op", 0, MakeBatch(0, 1, 1, 1, 0, 0));
   Write("identity_fuzz", "identity", 1, EncodeIdentity(MakeIdentity()));
+  WriteBlobReads();
   WriteBlock();
   WriteLink();
   WriteSegmentHeader();

@@ -35,6 +35,10 @@ inline constexpr size_t kMaxSublogs = 1 << 16;
 // Maximum total size of all sublogs' values (see Sublog::value()). Each segment begins with these values, too.
 inline constexpr size_t kMaxAllValueBytes = 2 << 20;
 
+// A sublog is deleted by dropping all entries that could ever exist. No batch can follow this entry, and the start of a
+// log never moves back. So the number of a deleted sublog cannot be used again, and the format needs no new record.
+inline constexpr IndexTerm kDeletedStart{kMaxInteger, kMaxInteger};
+
 // The location of a batch on disk. The batch's last index is not stored: it is the next batch's first index minus 1.
 struct BatchEntry {
   uint64_t first_index;
@@ -106,6 +110,7 @@ class Sublog {
 
   // True if the sublog has no state at all, so that a new segment needs no base record for it.
   bool blank() const { return Base() == SublogBase(); }
+  bool is_deleted() const { return log_start_ == kDeletedStart; }
   // Returns the sublog's "base": all of its state except the batches. Each new segment stores it in a base record.
   SublogBase Base() const;
   // Sets the initial state of a sublog from `base`. A base does not say where the batches are stored, so all entries
@@ -145,11 +150,11 @@ class Sublog {
   void Forget(const BatchEntry& entry) {
     SCRIPTORIUM_ASSERT(entry.bytes <= bytes_, "the size of a sublog includes each of its batches");
     bytes_ -= entry.bytes;
-    if (use_ != nullptr) use_->Forget(entry.segment, entry.bytes);
+    if (use_ != nullptr) use_->Forget(entry.segment, entry.bytes, entry.is_bulk);
   }
   void Keep(const BatchEntry& entry) {
     bytes_ += entry.bytes;
-    if (use_ != nullptr) use_->Keep(entry.segment, entry.bytes);
+    if (use_ != nullptr) use_->Keep(entry.segment, entry.bytes, entry.is_bulk);
   }
 
   SegmentUse* use_;

@@ -35,6 +35,11 @@ Status WriteFully(File& file, const uint8_t* from, size_t bytes, uint64_t offset
   return Status();
 }
 
+bool IsOneHole(File& file, uint64_t begin, uint64_t end) {
+  const Hole hole = file.NextHole(begin);
+  return hole.begin == begin && hole.end == end;
+}
+
 Status ReadFully(File& file, uint8_t* to, size_t bytes, uint64_t offset) {
   size_t done = 0;
   while (done < bytes) {

@@ -126,6 +126,8 @@ Status WriteDurably(File& file, const uint8_t* from, size_t bytes, uint64_t offs
 Status ShortWrite(const File& file, uint64_t offset, size_t written, size_t wanted);
 // Reads exactly `bytes` bytes. Returns an error if the file ends earlier.
 Status ReadFully(File& file, uint8_t* to, size_t bytes, uint64_t offset);
+// True if the file system reports the whole range from `begin` to `end` as one hole.
+bool IsOneHole(File& file, uint64_t begin, uint64_t end);
 // Converts an errno value to a Status whose message names the operation and the path.
 Status FromErrno(int error, const std::string& operation, const std::string& path);
 

@@ -10,6 +10,18 @@
 #include "recovery/late_writes.h"
 
 namespace scriptorium {
+namespace {
+
+// Like ParseBatch(), but returns the header that the stored copy will have. Journal::Append() explains `stamp`.
+Result<BatchHeader> ParseToStore(std::span<const uint8_t> batch, std::optional<uint64_t> stamp) {
+  Result<BatchHeader> header = ParseBatch(batch);
+  if (!header.ok() || !stamp) return header;
+  if (header.value().sublog != 0) return Status(Code::kBadBatch, "batch refused: it already names a sublog");
+  header.value().sublog = *stamp;
+  return header;
+}
+
+}  // namespace
 
 Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered) {
   Result<Volume> volume = files.Describe(directory);
@@ -132,6 +144,7 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       driven_by_(options.driven_by),
       segment_bytes_(options.segment_bytes != 0 ? options.segment_bytes : recovered.segments.back().full_bytes()),
       keeps_reserve_(options.keeps_reserve),
+      reserves_when_shared_(options.reserves_when_shared),
       lock_(std::move(lock)),
       report_(recovered.report),
       listener_(listener),
@@ -158,11 +171,12 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
                          NothingToSeal(),
                          report_.last_sequence - (report_.sealed ? 1 : 0)},
       *segments_, std::move(queue.queue), [this] { return index_.EncodeBases(); }, listener, counters_);
-  segments_->OnIdle([this] { return SaveBegunSequence() || commit_->zeros().Step() || Compact(); });
+  segments_->OnIdle([this] { return DoBackgroundStep(); });
   segments_->OnLost([this](const Status& status) { commit_->GiveUp(status); });
   counters_.damaged = index_.Damage().size();
   // The files of the space reserve look like free segments. Claim them before the background thread deletes any.
   NoteSnapshot(largest_snapshot_.sublog);
+  NoteSublogs();
   SizeReserve();
 }
 
@@ -176,6 +190,7 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
   std::lock_guard lock(mutex_);
   Result<Sublog*> log = index_.Make(sublog);
   if (!log.ok()) return log.status();
+  NoteSublogs();
   if (Status status = check(*log.value()); !status.ok()) return status;
   Result<GroupCommit::Appended> appended = commit_->Append(type, sublog, payload);
   if (!appended.ok()) return appended.status();
@@ -186,11 +201,13 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
   //   older segments are no longer needed for that state.
   const bool begun = segments_with_base_.insert(appended.value().payload.segment).second;
   if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
+  // The dropped batches may have left only a few batches of other sublogs in the old segments, which compaction moves.
+  if (type == RecordType::kTruncatePrefix && is_shared_) segments_->Wake();
   return appended.value().write_sequence;
 }
 
-Result<uint64_t> Journal::Append(std::span<const uint8_t> batch) {
-  Result<BatchHeader> parsed = ParseBatch(batch);
+Result<uint64_t> Journal::Append(std::span<const uint8_t> batch, std::optional<uint64_t> stamp) {
+  Result<BatchHeader> parsed = ParseToStore(batch, stamp);
   if (!parsed.ok()) return parsed.status();
   const std::lock_guard lock(admission_mutex_);
   return AppendParsed(parsed.value(), batch);
@@ -212,19 +229,24 @@ Result<uint64_t> Journal::FinishAndAppend(std::span<uint8_t> batches) {
   return AppendEach(headers, batches);
 }
 
-Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes) {
+Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes,
+                                    std::optional<uint64_t> stamp) {
   std::vector<BatchHeader> headers;
   std::span<const uint8_t> rest = batches;
   do {
     Result<BatchHeader> header = ParseBatchHeader(rest);
-    if (header.ok()) header = ParseBatch(rest.first(header.value().bytes()));
+    if (header.ok()) header = ParseToStore(rest.first(header.value().bytes()), stamp);
     if (!header.ok()) return header.status();
     headers.push_back(header.value());
     rest = rest.subspan(header.value().bytes());
   } while (!rest.empty());
   const std::lock_guard lock(admission_mutex_);
-  if (Status status = AdmitBatches(headers.size(), batches.size() + headroom_bytes); !status.ok()) return status;
-  return AppendEach(headers, batches);
+  // Another thread may be between Admit() and its append to another sublog. The promise to that thread must survive.
+  const size_t promised_bytes = commit_->promised_bytes();
+  const Status admitted = AdmitBatches(headers.size(), batches.size() + headroom_bytes);
+  Result<uint64_t> write_sequence = admitted.ok() ? AppendEach(headers, batches) : Result<uint64_t>(admitted);
+  commit_->RestorePromise(promised_bytes);
+  return write_sequence;
 }
 
 Result<uint64_t> Journal::AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches) {
@@ -246,7 +268,9 @@ Status Journal::Admit(size_t batches, size_t bytes) {
 
 Status Journal::AdmitBatches(size_t batches, size_t bytes) {
   // Each batch is stored with a record header and padding. These need space, too.
-  return commit_->AdmitAll(batches, bytes + batches * RecordBytes(1));
+  const size_t record_bytes = bytes + batches * RecordBytes(1);
+  const Status status = commit_->AdmitAll(batches, record_bytes);
+  return status.ok() ? AdmitBesideSharedReserve(record_bytes) : status;
 }
 
 Result<uint64_t> Journal::AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch) {
@@ -283,8 +307,8 @@ Result<uint64_t> Journal::SaveCommitHint(uint64_t sublog, IndexTerm hint) {
       [&](Sublog& log, Position) { log.ApplyCommitHint(hint); });
 }
 
-Result<uint64_t> Journal::Repair(std::span<const uint8_t> batch) {
-  Result<BatchHeader> parsed = ParseBatch(batch);
+Result<uint64_t> Journal::Repair(std::span<const uint8_t> batch, std::optional<uint64_t> stamp) {
+  Result<BatchHeader> parsed = ParseToStore(batch, stamp);
   if (!parsed.ok()) return parsed.status();
   const BatchHeader& header = parsed.value();
   Result<uint64_t> taken = Take(
@@ -332,7 +356,9 @@ std::optional<BatchEntry> Journal::FindBulk(uint64_t sublog, uint64_t from_index
 std::vector<uint64_t> Journal::Sublogs() const {
   std::lock_guard lock(mutex_);
   std::vector<uint64_t> sublogs;
-  for (const auto& [sublog, log] : index_.sublogs()) sublogs.push_back(sublog);
+  for (const auto& [sublog, log] : index_.sublogs()) {
+    if (!log.is_deleted()) sublogs.push_back(sublog);
+  }
   return sublogs;
 }
 
@@ -344,6 +370,12 @@ Status Journal::Close() {
   if (lock_ != nullptr && status.ok()) status = SaveDurableSequence(commit_->last_data_sequence());
   lock_.reset();
   return status;
+}
+
+// Does the most urgent piece of the work that the segment store's thread has when the store itself has none. Returns
+// false if there is no such work.
+bool Journal::DoBackgroundStep() {
+  return SaveBegunSequence() || commit_->zeros().Step() || Compact() || commit_->zeros().StepIfIdle();
 }
 
 // Saves the sequence number of a new segment's first block in the superblock, once that block is durable. This lets

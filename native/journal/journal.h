@@ -50,6 +50,7 @@ struct FormatOptions {
   Identity identity;  // Format() sets created_millis to the present time.
   uint64_t segment_bytes = kDefaultSegmentBytes;
   uint64_t first_segment_bytes = 0;  // A smaller size for the first segment, or 0.
+  bool defers_zeros = false;         // Leaves most zeros of the first segment to PrepareWhileIdle(), to finish sooner.
   bool allow_buffered = false;       // Accepts a file system without direct I/O, or a volatile one such as tmpfs.
   std::vector<std::vector<uint8_t>> genesis;  // Batches that the new journal contains from the start.
   uint64_t hard_state_sublog = 0;             // The sublog to which `hard_state` belongs.
@@ -80,6 +81,9 @@ struct OpenOptions {
   DrivenBy driven_by = DrivenBy::kThread;
   // Makes FinishAndAppend() and Apply() leave disk space for compaction and snapshots (journal_reserve.cc).
   bool keeps_reserve = false;
+  // Makes Admit() and AppendAll() leave disk space for compaction once the journal has more than one sublog
+  // (journal_reserve.cc).
+  bool reserves_when_shared = false;
   // If set, Admit(), AppendAll() and FinishAndAppend() leave the search for disk space to the background thread, and
   // return OVERLOADED if that takes longer than this. Otherwise they search themselves, however long the disk takes.
   std::optional<std::chrono::milliseconds> max_space_wait;
@@ -135,23 +139,27 @@ class Journal {
 
   // Appends a batch. It must directly follow the log's last entry, and its term must not be lower than that entry's.
   // Returns NO_SPACE on a full disk. Like all appending methods, returns the write sequence number of its last record.
-  Result<uint64_t> Append(std::span<const uint8_t> batch);
+  //
+  // A batch goes to the sublog that its header names. With `stamp`, the header must say 0, and the batch goes to the
+  // sublog `stamp`. Only the stored copy gets that number, and a read with ReadPlan::is_unstamped removes it again.
+  Result<uint64_t> Append(std::span<const uint8_t> batch, std::optional<uint64_t> stamp = {});
   // Appends one or more batches that lie back to back in `batches`, after filling in their checksums. Appends nothing
   // if a batch is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
   Result<uint64_t> FinishAndAppend(std::span<uint8_t> batches);
   // Like FinishAndAppend(), but for batches that already have checksums, which it verifies. Appends nothing unless
-  // there is room for the batches plus `headroom_bytes`.
-  Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes);
+  // there is room for the batches plus `headroom_bytes`. Append() explains `stamp`.
+  Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes,
+                             std::optional<uint64_t> stamp = {});
   // Checks for space before an append. `batches` is the number of batches, and `bytes` is their total size. After OK,
-  // the next append of this size succeeds even if the disk becomes full. With `batches` = 0, checks that there is room
-  // for a few small records, such as votes and truncations.
+  // the next append of this size succeeds even if the disk becomes full, or another thread calls AppendAll() first.
+  // With `batches` = 0, checks that there is room for a few small records, such as votes and truncations.
   Status Admit(size_t batches, size_t bytes);
   // Stores the term and vote of a sublog.
   Result<uint64_t> SaveHardState(uint64_t sublog, const HardState& state);
   // Removes the entries from `from_index` on. `from_index` must be the first index of a batch, or the log's last
   // index + 1.
   Result<uint64_t> TruncateSuffix(uint64_t sublog, uint64_t from_index);
-  // Removes the entries up to and including `start`.
+  // Removes the entries up to and including `start`. With kDeletedStart, this deletes the sublog for good.
   Result<uint64_t> TruncatePrefix(uint64_t sublog, IndexTerm start);
   // Stores a commit index that the leader sent, so that it is known after a restart.
   Result<uint64_t> SaveCommitHint(uint64_t sublog, IndexTerm hint);
@@ -160,8 +168,8 @@ class Journal {
   Result<uint64_t> Apply(std::span<const Change> changes);
 
   // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION if the copy differs from the
-  // batch that was stored, or if that batch is not damaged.
-  Result<uint64_t> Repair(std::span<const uint8_t> batch);
+  // batch that was stored, or if that batch is not damaged. Append() explains `stamp`.
+  Result<uint64_t> Repair(std::span<const uint8_t> batch, std::optional<uint64_t> stamp = {});
   std::vector<DamagedRange> Damage() const;
 
   // A read has two steps. First, PlanRead() or PlanReadThrough() chooses the batches from the index (see PlanFrom() and
@@ -178,6 +186,9 @@ class Journal {
   // Reads the planned batches from disk. Returns CORRUPT if one is damaged. After an error, do not use `to`.
   Status Read(const ReadPlan& plan, uint8_t* to);
 
+  // Lets the journal write zeros for future blocks while it is idle, until it has `segments` files that are in use or
+  // free (write/zero_filler.h). With 1, it creates no file, and fills only those that are in use. With 0, it stops.
+  void PrepareWhileIdle(uint32_t segments) { commit_->zeros().PrepareWhileIdle(segments); }
   // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
   // Returns the space of truncated batches to the file system in the background, even if that takes much copying. Call
@@ -194,6 +205,7 @@ class Journal {
     std::lock_guard lock(mutex_);
     visit(index_.Find(sublog));
   }
+  // Returns the numbers of all sublogs that were ever written, except the deleted sublogs.
   std::vector<uint64_t> Sublogs() const;
 
   // Changes OpenOptions::max_block_bytes and OpenOptions::blocks_in_flight for future blocks. `blocks_in_flight` must
@@ -219,6 +231,7 @@ class Journal {
   uint64_t last_durable_micros() const { return counters_.last_durable_micros.load(std::memory_order_relaxed); }
 
  private:
+  bool DoBackgroundStep();
   Journal(FileSystem& files, const OpenOptions& options, Identity identity, Volume volume,
           std::unique_ptr<DirectoryLock> lock, Recovered recovered, ChosenQueue queue, JournalListener& listener);
 
@@ -243,10 +256,12 @@ class Journal {
     bool damaged;
   };
 
+  void NoteSublogs();
   uint64_t RoomForCompaction(uint64_t more_bytes) const;
   uint64_t RoomForAppend(uint64_t bytes) const;
   void SizeReserve();
   Status AdmitBesideReserve(uint64_t bytes, bool is_snapshot);
+  Status AdmitBesideSharedReserve(uint64_t bytes);
   void NoteSnapshot(uint64_t sublog);
 
   void ReleaseDead();
@@ -280,6 +295,8 @@ class Journal {
   DrivenBy driven_by_;
   uint64_t segment_bytes_;
   const bool keeps_reserve_;
+  const bool reserves_when_shared_;
+  std::atomic<bool> is_shared_{false};  // True once `reserves_when_shared_` has taken effect.
   std::unique_ptr<DirectoryLock> lock_;
   RecoveryReport report_;
   JournalListener& listener_;

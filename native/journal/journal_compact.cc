@@ -22,6 +22,10 @@ namespace {
 constexpr size_t kMaxMovedBytes = 1 << 20;
 // Compaction runs only if it frees at least this many bytes of disk space for each byte that it copies.
 constexpr int64_t kWorthWhile = 4;
+// A scribe keeps a released segment for as long as its out-of-line values are needed, so copying a bulk batch often
+// frees nothing. Shards that drop their logs in turns would have an eighth of all values written twice. So in a shared
+// journal, a byte of a bulk batch counts as this many copied bytes, unless the disk is full.
+constexpr int64_t kBulkCost = 4;
 // On a full disk, compaction copies up to this many bytes for each dead byte that it wins back.
 constexpr uint64_t kMaxCopiedPerDeadByte = 64;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
@@ -46,7 +50,7 @@ bool Journal::Compact() {
     SizeReserve();
     if (SettleMoves()) return true;
     if (!moves_.empty()) return false;
-    if (keeps_reserve_ && space().code() == Code::kNoSpace) {
+    if ((keeps_reserve_ || is_shared_) && space().code() == Code::kNoSpace) {
       reclaim_below_ = commit_->durable_end().segment + 1;
       // A crash may have come between the last move and its release record, and no append will make up for that now.
       ReleaseDead();
@@ -122,13 +126,15 @@ uint32_t Journal::FindWorthwhile() const {
 bool Journal::IsWorthReclaiming(uint64_t min_bytes) const {
   const SegmentUse& use = index_.use();
   auto live = use.live_bytes().begin();
+  // The sublogs of a shared journal answer a full disk with snapshots, and will soon drop most of their live batches.
+  const uint64_t copied_per_dead_byte = is_shared_ ? 1 : kMaxCopiedPerDeadByte;
   uint64_t copied = 0;
   uint64_t won = 0;
   for (auto dead = use.dead_bytes().lower_bound(live->first);
        dead != use.dead_bytes().end() && dead->first < reclaim_below_; ++dead) {
     for (; live != use.live_bytes().end() && live->first <= dead->first; ++live) copied += live->second;
     won += dead->second;
-    if (won >= std::max(min_bytes, copied / kMaxCopiedPerDeadByte)) return true;
+    if (won >= std::max(min_bytes, copied / copied_per_dead_byte)) return true;
   }
   return false;
 }
@@ -145,14 +151,16 @@ uint32_t Journal::FindBestGain() const {
   int64_t best = 0;
   uint32_t last = 0;
   int64_t wanted = 0;
+  int64_t surcharge = 0;
   for (auto at = live.begin(); at != live.end() && at->first < newest;) {
     const uint32_t segment = at->first;
     wanted += static_cast<int64_t>(at->second);
+    if (is_shared_) surcharge += (kBulkCost - 1) * static_cast<int64_t>(index_.use().BulkBytesIn(segment));
     // If compaction stops after `segment`, then `next` is the oldest segment that must stay on disk.
     // `freed` is a low estimate, because it leaves out the last segment before `next`.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
     for (; counted + 1 < next; ++counted) freed += static_cast<int64_t>(segments_->SizeOf(counted)) - base_bytes;
-    const int64_t gain = freed - (segment < reclaim_below_ ? 1 : kWorthWhile) * wanted;
+    const int64_t gain = freed - (segment < reclaim_below_ ? wanted : kWorthWhile * (wanted + surcharge));
     if (gain > best) {
       best = gain;
       last = segment;

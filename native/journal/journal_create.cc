@@ -118,7 +118,8 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
   }
   first.alignment = volume.value().alignment;
   first.created_millis = identity.created_millis;
-  if (Status status = PrepareSegment(files, directory, first, volume.value().direct); !status.ok()) {
+  if (Status status = PrepareSegment(files, directory, first, volume.value().direct, options.defers_zeros);
+      !status.ok()) {
     return status;
   }
   if (Status status = WriteGenesis(files, options, identity, volume.value(), first); !status.ok()) return status;

@@ -22,6 +22,7 @@ bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
     if (!commit_->window().Copy({piece.segment, piece.offset}, piece.read_bytes(), to)) return false;
     if (piece.as_stub && !MakeStub({to, kStubBytes})) return false;
     LimitCount(to, piece.count);
+    if (plan.is_unstamped) SetSublog(to, 0);
     to += piece.read_bytes();
   }
   return true;
@@ -86,6 +87,7 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
         return status;
       }
       LimitCount(to, piece.count);
+      if (plan.is_unstamped) SetSublog(to, 0);
       to += stored.size();
     }
   }

@@ -37,7 +37,7 @@ bool Journal::Drive(bool wait, bool is_idle) {
   bool moved = commit_->Drive(wait, is_idle);
   if (driven_by_ != DrivenBy::kNobody) return moved;
   // There is no background thread, so do its work here.
-  while (segments_->RunOnce() || SaveBegunSequence() || commit_->zeros().Step() || Compact()) moved = true;
+  while (segments_->RunOnce() || DoBackgroundStep()) moved = true;
   return moved;
 }
 

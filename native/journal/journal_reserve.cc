@@ -11,6 +11,10 @@
 // - Truncations and compaction may use the whole reserve.
 //
 // Compaction needs the room of only one segment, because each segment that it empties replaces the room that it took.
+//
+// A scribe's journal is "shared" once it has several sublogs. It then holds the reserve too, but only the part for
+// compaction, because a scribe stores snapshots outside the journal. Without that part, a few batches of a quiet sublog
+// in the oldest segment could keep a full disk from ever being freed, however much the other sublogs dropped.
 #include <algorithm>
 
 #include "journal/journal.h"
@@ -28,8 +32,13 @@ constexpr uint64_t kBytesPerLostByte = 128;
 
 }  // namespace
 
+// Call this when a sublog may have been added.
+void Journal::NoteSublogs() {
+  if (reserves_when_shared_ && !is_shared_ && index_.sublogs().size() > 1) is_shared_ = true;
+}
+
 // Returns the room that compaction needs to empty one segment after another, once `more_bytes` have been appended. The
-// caller must hold the mutex, as for all functions in this file except AdmitBesideReserve().
+// caller must hold the mutex, as for all functions in this file except those whose names begin with Admit.
 uint64_t Journal::RoomForCompaction(uint64_t more_bytes) const {
   const SegmentUse& use = index_.use();
   const uint64_t live = use.total_bytes() + use.total_batches() * kBytesPerBatch + more_bytes;
@@ -53,9 +62,11 @@ uint64_t Journal::RoomForAppend(uint64_t bytes) const {
 // Tells the segment store how many files to hold. It holds a little more than appends need now, so that they seldom
 // have to wait for a file.
 void Journal::SizeReserve() {
-  if (!keeps_reserve_) return;
+  if (!keeps_reserve_ && !is_shared_) return;
   const uint64_t ahead = std::min(index_.use().total_bytes() / 4, segment_bytes_ / 8);
-  segments_->KeepReserveThrough(commit_->SegmentAfter(RoomForAppend(std::max(ahead, last_append_bytes_))));
+  const uint64_t room = keeps_reserve_ ? RoomForAppend(std::max(ahead, last_append_bytes_))
+                                       : ahead + last_append_bytes_ + RoomForCompaction(last_append_bytes_);
+  segments_->KeepReserveThrough(commit_->SegmentAfter(room));
 }
 
 // Returns NO_SPACE if a write of `bytes` would take room that it must leave in the reserve.
@@ -66,7 +77,19 @@ Status Journal::AdmitBesideReserve(uint64_t bytes, bool is_snapshot) {
   SizeReserve();
   const uint64_t last = commit_->SegmentAfter(is_snapshot ? bytes + RoomForCompaction(bytes) : RoomForAppend(bytes));
   lock.unlock();
-  return segments_->ReserveThrough(last);
+  return segments_->ReserveThrough(last, true);
+}
+
+// The same for a shared journal. A scribe must not wait for the disk here, so this refuses a write only once the
+// background thread has failed to grow the reserve. SizeReserve() makes that thread try early enough.
+Status Journal::AdmitBesideSharedReserve(uint64_t bytes) {
+  if (!is_shared_) return Status();
+  std::unique_lock lock(mutex_);
+  last_append_bytes_ = bytes;
+  SizeReserve();
+  const uint64_t last = commit_->SegmentAfter(bytes + RoomForCompaction(bytes));
+  lock.unlock();
+  return segments_->ReserveThrough(last, false);
 }
 
 // Updates `largest_snapshot_` after a snapshot in `sublog` was completed or abandoned.

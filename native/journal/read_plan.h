@@ -28,7 +28,8 @@ struct ReadPlan {
 
     uint32_t read_bytes() const { return as_stub ? kStubBytes : bytes; }
   };
-  size_t bytes = 0;  // Size of the read's result.
+  size_t bytes = 0;           // Size of the read's result.
+  bool is_unstamped = false;  // If true, the returned batches say sublog 0, as they did before they were stored.
   std::vector<Piece> pieces;
 };
 

@@ -21,9 +21,6 @@ constexpr uint32_t kHasSession = 0x8000'0000;
 constexpr size_t kSessionHeaderBytes = 24;
 constexpr uint32_t kHasOutOfLineValue = 0x4000'0000;
 constexpr size_t kMaxEntryBytes = 1 << 20;
-// Maximum number of sync durations that are collected for metrics. Report() takes the collected durations away, so the
-// limit is reached only if Report() is not called for a long time.
-constexpr size_t kMaxSyncSamples = 1 << 14;
 
 uint64_t Load48(const uint8_t* from) { return Load<uint32_t>(from) | uint64_t{Load<uint16_t>(from + 4)} << 32; }
 
@@ -77,12 +74,14 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   const std::optional<uint64_t> tail = TailAfter(batches);
   if (!tail) return false;
   if (!batches.empty()) {
+    if (state_.quota_bytes == 0) return false;
     const uint64_t write_sequence = effects_.Append(batches, headroom_bytes_);
     if (write_sequence == 0) return false;
     SCRIPTORIUM_ASSERT(*tail > state_.tail, "appended batches extend the log");
     state_.tail = *tail;
     unfinished_.push_back({write_sequence, *tail});
     appended_bytes_ += batches.size();
+    state_.quota_bytes -= std::min<uint64_t>(state_.quota_bytes, batches.size());
   }
   SCRIPTORIUM_ASSERT(*tail == state_.tail, "the log ends where the accepted append ends");
   contact_ = {Load<uint64_t>(&frame[kCommit]), Load<uint32_t>(&frame[kTimeout]), 0};
@@ -144,7 +143,6 @@ void FastPath::Durable(uint64_t write_sequence, uint64_t fsync_micros) {
     finished_ = unfinished_.front();
   }
   state_.fsync_micros = fsync_micros;
-  if (syncs_micros_.size() < kMaxSyncSamples) syncs_micros_.push_back(std::min<uint64_t>(fsync_micros, UINT32_MAX));
   if (finished_.tail > state_.acknowledged) Reply();
 }
 
@@ -186,8 +184,7 @@ FastPath::Progress FastPath::Report(double now_millis) {
           .round = state_.round,
           .fsync_micros = state_.fsync_micros,
           .appended_bytes = std::exchange(appended_bytes_, 0),
-          .heard = std::exchange(contact_, std::nullopt),
-          .syncs_micros = std::exchange(syncs_micros_, {})};
+          .heard = std::exchange(contact_, std::nullopt)};
 }
 
 }  // namespace scriptorium

@@ -10,7 +10,7 @@
 // FastPath has no clock, thread or I/O of its own, so the simulator runs it too.
 //
 // This is the main file of native/link, which handles the connections between servers:
-//   fast_path_thread.h  runs FastPath on a thread, with a real connection and journal
+//   fast_path_thread.h  runs one FastPath for each log on a thread, with real connections and a journal
 //   append_layout.h     the offsets of the fields in `append` and `appendReply`
 //   held_reply.h        on a leader, holds back replies that cannot commit anything yet
 //   connection.h        one connection, built from websocket.h, tls.h and byte_queue.h
@@ -51,6 +51,8 @@ class FastPath {
     uint64_t lease_millis;          // Length of the lease that each reply promises to the leader.
     uint64_t max_lease_millis;      // The scribe shortens longer leases to this length.
     std::vector<Write> unfinished;  // Records that are not durable yet, oldest first.
+    // What is left of the shard's disk quota. As in JavaScript, the append that uses up the quota is still stored.
+    uint64_t quota_bytes = UINT64_MAX;
   };
   // Describes the last append that was accepted. The core needs this to know how long the leader counts as live, and
   // when the leader's lease expires.
@@ -71,7 +73,8 @@ class FastPath {
     uint64_t fsync_micros;
     uint64_t appended_bytes;
     std::optional<LeaderContact> heard;  // Empty if no append was accepted.
-    std::vector<uint32_t> syncs_micros;  // How long each sync took, for metrics.
+    // How long each sync took, for metrics. All logs share the syncs, so FastPathThread fills this in.
+    std::vector<uint32_t> syncs_micros = {};
   };
   // The journal and the connection, as FastPath sees them.
   class Effects {
@@ -100,6 +103,8 @@ class FastPath {
   void Durable(uint64_t write_sequence, uint64_t fsync_micros);
   // Returns the progress since the last call, so that the core can update its state.
   Progress Report(double now_millis);
+  // Returns the write sequence number of the newest record that is not durable yet, or 0 if there is none.
+  uint64_t last_unfinished() const { return unfinished_.empty() ? 0 : unfinished_.back().write_sequence; }
 
  private:
   bool IsContinuation(std::span<const uint8_t> frame) const;
@@ -119,7 +124,6 @@ class FastPath {
   uint64_t appended_bytes_ = 0;
   std::optional<LeaderContact> contact_;
   double contact_at_millis_ = 0;
-  std::vector<uint32_t> syncs_micros_;
 };
 
 }  // namespace scriptorium

@@ -1,10 +1,12 @@
-// Implements FastPathThread (fast_path_thread.h). Run() is the thread's loop. `rule_` is the FastPath of the current
-// grant, and is empty while there is no grant.
+// Implements FastPathThread (fast_path_thread.h). Run() is the thread's loop, and each pass through it is one round.
 #include "link/fast_path_thread.h"
 
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
+
+#include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 #include "base/boot_clock.h"
@@ -16,6 +18,9 @@ namespace {
 // Unlike this thread, the event loop counts each part of a message as a heartbeat, so that a slow transfer does not
 // look like a dead leader.
 constexpr int kMaxPartialMillis = 30;
+// Maximum number of sync durations that are collected for metrics. Each report takes the collected durations away, so
+// the limit is reached only if no grant is renewed for a long time.
+constexpr size_t kMaxSyncSamples = 1 << 14;
 
 uint64_t WriteSequenceOrZero(const Result<uint64_t>& write_sequence) {
   return write_sequence.ok() ? write_sequence.value() : 0;
@@ -23,11 +28,11 @@ uint64_t WriteSequenceOrZero(const Result<uint64_t>& write_sequence) {
 
 }  // namespace
 
-Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link, const FastPath::Grant& grant,
-                             double valid_millis, uint64_t headroom_bytes) {
+Status FastPathThread::Grant(Journal& journal, uint64_t sublog, std::shared_ptr<Connection> link,
+                             const FastPath::Grant& grant, double valid_millis, uint64_t headroom_bytes) {
   {
     const std::lock_guard lock(mutex_);
-    SCRIPTORIUM_ASSERT(!rule_, "a grant is revoked before the next grant");
+    SCRIPTORIUM_ASSERT(!grants_.contains(sublog), "a sublog's grant is revoked before its next grant");
     SCRIPTORIUM_ASSERT(link != nullptr, "a grant has a connection");
     SCRIPTORIUM_ASSERT(journal_ == nullptr || journal_ == &journal, "a fast path thread serves one journal");
     if (has_failed_ || is_stopping_) return Status(Code::kClosed, "the journal has failed, or was closed");
@@ -37,35 +42,54 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
       if (Status status = thread_.Start("fast path", [this] { Run(); }); !status.ok()) return status;
       journal_ = &journal;
     }
-    link_ = std::move(link);
-    is_handed_back_ = false;
-    partial_since_millis_.reset();
-    rule_.emplace(grant, static_cast<FastPath::Effects&>(*this));
-    rule_->Renew(BootMillis() + valid_millis, headroom_bytes);
+    grants_[sublog] = std::make_shared<Granted>(*this, sublog, std::move(link), grant);
+    FastPath& rule = GrantOf(sublog).rule;
+    rule.Renew(BootMillis() + valid_millis, headroom_bytes);
     // The grant lists the records that the core believes are not yet durable. Some may have become durable since, and
     // the journal will not report them again. So tell the new FastPath about them here.
-    rule_->Durable(durable_write_sequence_, journal.last_durable_micros());
+    rule.Durable(durable_write_sequence_, journal.last_durable_micros());
   }
   Wake();
   return Status();
 }
 
-FastPath::Progress FastPathThread::Renew(double valid_millis, uint64_t headroom_bytes) {
+FastPath::Progress FastPathThread::Renew(uint64_t sublog, double valid_millis, uint64_t headroom_bytes) {
   const std::lock_guard lock(mutex_);
-  SCRIPTORIUM_ASSERT(rule_.has_value(), "only an existing grant is renewed");
+  Granted& granted = GrantOf(sublog);
   const double now = BootMillis();
-  rule_->Renew(now + valid_millis, headroom_bytes);
-  return rule_->Report(now);
+  granted.rule.Renew(now + valid_millis, headroom_bytes);
+  return Report(granted, now);
 }
 
 // Revoke() need not wake the thread. The thread notices that the grant has ended when its poll() next returns.
-FastPathThread::Revoked FastPathThread::Revoke() {
+FastPathThread::Revoked FastPathThread::Revoke(uint64_t sublog) {
   const std::lock_guard lock(mutex_);
-  SCRIPTORIUM_ASSERT(rule_.has_value(), "only an existing grant is revoked");
-  Revoked revoked{rule_->Report(BootMillis()), is_handed_back_};
-  rule_.reset();
-  link_.reset();
+  Granted& granted = GrantOf(sublog);
+  Revoked revoked{Report(granted, BootMillis()), granted.is_handed_back, granted.rule.last_unfinished()};
+  granted.is_revoked = true;
+  grants_.erase(sublog);
   return revoked;
+}
+
+std::vector<uint64_t> FastPathThread::HandedBack() {
+  const std::lock_guard lock(mutex_);
+  std::vector<uint64_t> sublogs;
+  for (const auto& [sublog, granted] : grants_) {
+    if (granted->is_handed_back) sublogs.push_back(sublog);
+  }
+  return sublogs;
+}
+
+FastPathThread::Granted& FastPathThread::GrantOf(uint64_t sublog) {
+  const auto found = grants_.find(sublog);
+  SCRIPTORIUM_ASSERT(found != grants_.end(), "only an existing grant is renewed or revoked");
+  return *found->second;
+}
+
+FastPath::Progress FastPathThread::Report(Granted& granted, double now_millis) {
+  FastPath::Progress progress = granted.rule.Report(now_millis);
+  progress.syncs_micros = std::exchange(syncs_micros_, {});
+  return progress;
 }
 
 void FastPathThread::Stop() {
@@ -82,8 +106,10 @@ bool FastPathThread::OnDurable(uint64_t write_sequence) {
   const std::lock_guard lock(mutex_);
   SCRIPTORIUM_ASSERT(write_sequence >= durable_write_sequence_, "the journal reports durable records in order");
   durable_write_sequence_ = write_sequence;
-  if (!rule_) return false;
-  rule_->Durable(write_sequence, journal_->last_durable_micros());
+  if (grants_.empty()) return false;
+  const uint64_t micros = journal_->last_durable_micros();
+  for (const auto& [sublog, granted] : grants_) granted->rule.Durable(write_sequence, micros);
+  if (syncs_micros_.size() < kMaxSyncSamples) syncs_micros_.push_back(std::min<uint64_t>(micros, UINT32_MAX));
   return true;
 }
 
@@ -91,63 +117,59 @@ bool FastPathThread::OnDurable(uint64_t write_sequence) {
 void FastPathThread::OnFailure() {
   const std::lock_guard lock(mutex_);
   has_failed_ = true;
-  if (rule_) HandBack();
-}
-
-uint64_t FastPathThread::Append(std::span<const uint8_t> batches, uint64_t headroom_bytes) {
-  SCRIPTORIUM_ASSERT(rule_ && !is_handed_back_, "the fast path appends only while it owns the leader's link");
-  return WriteSequenceOrZero(journal_->AppendAll(batches, headroom_bytes));
-}
-
-uint64_t FastPathThread::SaveCommitHint(uint64_t index, uint64_t term) {
-  SCRIPTORIUM_ASSERT(rule_ && !is_handed_back_, "the fast path saves a commit index only while it owns the link");
-  return WriteSequenceOrZero(journal_->SaveCommitHint(0, {index, term}));
-}
-
-// Sends a reply to the leader. If the socket does not accept all of it, hands the link back to the event loop, because
-// this thread cannot wait for the socket to become writable.
-void FastPathThread::Reply(std::span<const uint8_t> frame) {
-  SCRIPTORIUM_ASSERT(link_ != nullptr, "the fast path replies only during a grant");
-  SCRIPTORIUM_ASSERT(!has_failed_, "a scribe sends nothing after its journal has failed");
-  if (!link_->Send(Opcode::kBinary, frame) || link_->outbox_bytes() > 0) HandBack();
+  for (const auto& [sublog, granted] : grants_) granted->HandBack();
 }
 
 void FastPathThread::Run() {
+  constexpr size_t kFirstLink = 2;  // The position in `watched` of the first link.
+  std::vector<pollfd> watched;
+  std::vector<std::shared_ptr<Granted>> polled;  // Keeps the descriptors open while they are polled.
   for (;;) {
-    std::shared_ptr<Connection> link;  // Keeps the descriptor open while it is polled.
-    int completions = -1;
+    polled.clear();
     bool is_in_message = false;
     {
       const std::lock_guard lock(mutex_);
       if (is_stopping_) return;
-      if (rule_) completions = journal_->event_descriptor();
-      if (rule_ && !is_handed_back_) link = link_;
-      is_in_message = link != nullptr && partial_since_millis_.has_value();
+      watched = {{wake_descriptor_, POLLIN, 0}, {grants_.empty() ? -1 : journal_->event_descriptor(), POLLIN, 0}};
+      for (const auto& [sublog, granted] : grants_) {
+        if (granted->is_handed_back) continue;
+        polled.push_back(granted);
+        watched.push_back({granted->descriptor(), POLLIN, 0});
+        is_in_message = is_in_message || granted->is_in_message();
+      }
     }
-    pollfd watched[] = {
-        {wake_descriptor_, POLLIN, 0}, {link ? link->descriptor() : -1, POLLIN, 0}, {completions, POLLIN, 0}};
-    if (poll(watched, std::size(watched), is_in_message ? kMaxPartialMillis : -1) < 0) continue;
-    const bool is_woken = watched[0].revents != 0;
-    const bool is_readable = watched[1].revents != 0;
-    if (eventfd_t count; is_woken) eventfd_read(wake_descriptor_, &count);
-    const bool has_taken = (is_woken || is_readable || is_in_message) && TakeFrames(is_readable);
+    // A new grant may come with frames that the event loop has already received, and that no socket will announce.
+    const bool has_new = std::any_of(polled.begin(), polled.end(), [](const auto& it) { return !it->was_polled; });
+    if (poll(watched.data(), watched.size(), has_new ? 0 : is_in_message ? kMaxPartialMillis : -1) < 0) continue;
+    if (eventfd_t count; watched[0].revents != 0) eventfd_read(wake_descriptor_, &count);
+    bool has_taken = false;
+    for (size_t at = 0; at < polled.size(); ++at) {
+      Granted& granted = *polled[at];
+      const bool is_readable = watched[kFirstLink + at].revents != 0;
+      const bool is_new = !std::exchange(granted.was_polled, true);
+      if (!is_new && !is_readable && !granted.is_in_message()) continue;
+      // The mutex is released between two links, so that Revoke() need not wait for a whole round.
+      const std::lock_guard lock(mutex_);
+      has_taken = granted.TakeFrames(is_readable) || has_taken;
+    }
     // Submit the new records and handle completed writes. A journal without an event descriptor does both on its own
     // thread.
-    if (watched[2].revents != 0 || (has_taken && journal_->event_descriptor() >= 0)) journal_->Drive(false, has_taken);
+    if (watched[1].revents != 0 || (has_taken && journal_->event_descriptor() >= 0)) journal_->Drive(false, has_taken);
   }
 }
 
-// Reads from the link and passes each frame to FastPath, until FastPath refuses one. Returns true if it accepted any.
-bool FastPathThread::TakeFrames(bool is_readable) {
+void FastPathThread::Wake() const { eventfd_write(wake_descriptor_, 1); }
+
+// Reads from the link once, and passes each frame to FastPath until it refuses one. Returns true if it accepted any.
+bool FastPathThread::Granted::TakeFrames(bool is_readable) {
   using Kind = FrameReader::Kind;
-  const std::lock_guard lock(mutex_);
-  if (!rule_ || is_handed_back_) return false;
+  if (is_revoked || is_handed_back) return false;
   FrameReader& reader = link_->reader();
   if (is_readable && reader.Peek().kind == Kind::kNone) link_->Receive();
   const double now = BootMillis();
   bool has_taken = false;
-  while (!is_handed_back_ && link_->input() == Connection::State::kOpen && reader.Peek().kind == Kind::kMessage &&
-         rule_->Take(reader.Peek().bytes, now)) {
+  while (!is_handed_back && link_->input() == Connection::State::kOpen && reader.Peek().kind == Kind::kMessage &&
+         rule.Take(reader.Peek().bytes, now)) {
     reader.Pop();
     has_taken = true;
   }
@@ -158,10 +180,26 @@ bool FastPathThread::TakeFrames(bool is_readable) {
   return has_taken;
 }
 
-void FastPathThread::HandBack() {
-  if (!std::exchange(is_handed_back_, true)) handed_back_();
+void FastPathThread::Granted::HandBack() {
+  if (!std::exchange(is_handed_back, true)) thread_.handed_back_();
 }
 
-void FastPathThread::Wake() const { eventfd_write(wake_descriptor_, 1); }
+uint64_t FastPathThread::Granted::Append(std::span<const uint8_t> batches, uint64_t headroom_bytes) {
+  SCRIPTORIUM_ASSERT(!is_revoked && !is_handed_back, "the fast path appends only while it owns the leader's link");
+  return WriteSequenceOrZero(thread_.journal_->AppendAll(batches, headroom_bytes, sublog_));
+}
+
+uint64_t FastPathThread::Granted::SaveCommitHint(uint64_t index, uint64_t term) {
+  SCRIPTORIUM_ASSERT(!is_revoked && !is_handed_back, "the fast path saves a commit index only while it owns the link");
+  return WriteSequenceOrZero(thread_.journal_->SaveCommitHint(sublog_, {index, term}));
+}
+
+// Sends a reply to the leader. If the socket does not accept all of it, hands the link back to the event loop, because
+// this thread cannot wait for the socket to become writable.
+void FastPathThread::Granted::Reply(std::span<const uint8_t> frame) {
+  SCRIPTORIUM_ASSERT(!is_revoked, "the fast path replies only during a grant");
+  SCRIPTORIUM_ASSERT(!thread_.has_failed_, "a scribe sends nothing after its journal has failed");
+  if (!link_->Send(Opcode::kBinary, frame) || link_->outbox_bytes() > 0) HandBack();
+}
 
 }  // namespace scriptorium

@@ -55,6 +55,9 @@ struct OpenSsl {
   SCRIPTORIUM_FIND(void*, PEM_read_bio_X509, void*, void*, void*, const void*);
   SCRIPTORIUM_FIND(void*, PEM_read_bio_PrivateKey, void*, void*, void*, const void*);
   SCRIPTORIUM_FIND(void, EVP_PKEY_free, void*);
+  SCRIPTORIUM_FIND(const void*, EVP_sha256);
+  SCRIPTORIUM_FIND(uint8_t*, HMAC, const void*, const void*, int, const uint8_t*, size_t, uint8_t*, unsigned*);
+  SCRIPTORIUM_FIND(int, CRYPTO_memcmp, const void*, const void*, size_t);
   SCRIPTORIUM_FIND(void, X509_free, void*);
   SCRIPTORIUM_FIND(int, X509_STORE_add_cert, void*, void*);
   SCRIPTORIUM_FIND(int, i2d_X509, const void*, uint8_t**);

@@ -108,6 +108,15 @@ const std::string& WhyNoTls() {
   return *why;
 }
 
+bool IsHmacOf(std::span<const uint8_t> key, std::span<const uint8_t> message, std::span<const uint8_t> mac) {
+  uint8_t expected[32];
+  if (!WhyNoTls().empty() || mac.size() != sizeof expected) return false;
+  const std::shared_lock lock(ExitMutex());
+  const uint8_t* made = Ssl().HMAC(Ssl().EVP_sha256(), key.data(), static_cast<int>(key.size()), message.data(),
+                                   message.size(), expected, nullptr);
+  return made != nullptr && Ssl().CRYPTO_memcmp(expected, mac.data(), sizeof expected) == 0;
+}
+
 Result<std::unique_ptr<TlsContext>> TlsContext::Make(const std::string& key, const std::string& certificates,
                                                      const std::string& authorities) {
   void* context = Ssl().SSL_CTX_new(Ssl().TLS_method());

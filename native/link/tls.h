@@ -18,6 +18,10 @@ namespace scriptorium {
 // only if TLS is available.
 const std::string& WhyNoTls();
 
+// True if `mac` is the HMAC-SHA256 of `message` under `key`. The time of the comparison does not reveal where the two
+// differ. Returns false if TLS is unavailable, because the same library computes the MAC.
+bool IsHmacOf(std::span<const uint8_t> key, std::span<const uint8_t> message, std::span<const uint8_t> mac);
+
 // A private key, its certificates and the trusted certificate authorities. A TlsSession may outlive its context.
 class TlsContext {
  public:

@@ -29,9 +29,9 @@ class Scribe final : private JournalListener {
     fast_path.Stop();
   }
 
-  uint64_t Tail() const {
+  uint64_t Tail(uint64_t sublog = 0) const {
     uint64_t tail = 0;
-    journal->VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
+    journal->VisitSublog(sublog, [&](const Sublog& log) { tail = log.tail().index; });
     return tail;
   }
   void Await(const Result<uint64_t>& write_sequence) {
@@ -40,11 +40,13 @@ class Scribe final : private JournalListener {
   }
 
   std::atomic<bool> is_handed_back{false};
+  std::atomic<uint64_t> events{0};  // How often the journal has reported durable records.
   FastPathThread fast_path{[this] { is_handed_back = true; }};
   std::unique_ptr<Journal> journal;
 
  private:
   void OnDurable(uint64_t write_sequence) override {
+    ++events;
     fast_path.OnDurable(write_sequence);
     durable_ = write_sequence;
   }
@@ -56,7 +58,8 @@ class Scribe final : private JournalListener {
 
 // Acts as the leader: keeps a few appends in flight until the link ends. Only durable entries can be read, so a read
 // verifies each acknowledgement.
-void Lead(int descriptor, const Journal& journal, uint64_t term, uint64_t tail, std::atomic<uint64_t>& acknowledged) {
+void Lead(int descriptor, const Journal& journal, uint64_t term, uint64_t tail, std::atomic<uint64_t>& acknowledged,
+          uint64_t sublog) {
   Connection link(descriptor, {true, kMaxBytes, kMaxBytes}, nullptr);
   while (link.input() == Connection::State::kOpen) {
     for (; tail < acknowledged + 8; ++tail) {
@@ -68,7 +71,7 @@ void Lead(int descriptor, const Journal& journal, uint64_t term, uint64_t tail, 
     for (; link.reader().Peek().kind == FrameReader::Kind::kMessage; link.reader().Pop()) {
       const uint64_t durable = DurableIn(link.reader().Peek().bytes);
       CHECK(durable > acknowledged);
-      CHECK_OK(journal.PlanRead(0, durable, 1).status());
+      CHECK_OK(journal.PlanRead(sublog, durable, 1).status());
       acknowledged = durable;
     }
   }
@@ -87,6 +90,41 @@ void Absorb(const FastPath::Progress& progress, FastPath::Grant* grant) {
   grant->commit = progress.commit;
 }
 
+// A sublog with one entry, whose grant has begun. The test writes to `leader_descriptor`, and must close it.
+struct Shard {
+  Shard(Scribe& scribe, uint64_t sublog) {
+    scribe.Await(scribe.journal->Append(MakeBatch(0, 1, 1, 1, 0), sublog));
+    int ends[2];
+    CHECK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0);
+    link = std::make_shared<Connection>(ends[0], Connection::Options{false, kMaxBytes, kMaxBytes}, nullptr);
+    leader_descriptor = ends[1];
+    CHECK_OK(scribe.fast_path.Grant(*scribe.journal, sublog, link, QuietGrant(1, 1), kForEver, 0));
+  }
+  std::shared_ptr<Connection> link;
+  int leader_descriptor;
+  std::atomic<uint64_t> acknowledged{1};
+  std::thread leader;
+};
+
+// The leader's end of a link, for a test that sends each append itself.
+struct Leader {
+  explicit Leader(const Shard& shard) : link(shard.leader_descriptor, {true, kMaxBytes, kMaxBytes}, nullptr) {}
+  void Send(uint64_t index, uint64_t sublog_in_batch = 0) {
+    link.Send(Opcode::kBinary, MakeAppend(1, index - 1, 1, MakeBatch(sublog_in_batch, 1, index, 1, 100)));
+  }
+  uint64_t NextDurable() {
+    while (link.reader().Peek().kind != FrameReader::Kind::kMessage) {
+      pollfd ready{link.descriptor(), POLLIN, 0};
+      poll(&ready, 1, -1);
+      link.Receive();
+    }
+    const uint64_t durable = DurableIn(link.reader().Peek().bytes);
+    link.reader().Pop();
+    return durable;
+  }
+  Connection link;
+};
+
 }  // namespace
 
 TEST("R4 R14: the fast path stores and acknowledges exactly what it reported when its grant was revoked") {
@@ -102,19 +140,19 @@ TEST("R4 R14: the fast path stores and acknowledges exactly what it reported whe
       const auto link =
           std::make_shared<Connection>(ends[0], Connection::Options{false, kMaxBytes, kMaxBytes}, nullptr);
       std::atomic<uint64_t> acknowledged{grant.tail};
-      std::thread leader(Lead, ends[1], std::cref(*scribe.journal), term, grant.tail, std::ref(acknowledged));
+      std::thread leader(Lead, ends[1], std::cref(*scribe.journal), term, grant.tail, std::ref(acknowledged), 0);
       for (int round = 0; round < 20; ++round) {
         const uint64_t before = acknowledged;
         scribe.is_handed_back = false;
-        CHECK_OK(scribe.fast_path.Grant(*scribe.journal, link, grant, kForEver, 0));
+        CHECK_OK(scribe.fast_path.Grant(*scribe.journal, 0, link, grant, kForEver, 0));
         CHECK_OK(scribe.journal->Append(MakeBatch(1, 1, ++objects, 1, 500)).status());
-        Absorb(scribe.fast_path.Renew(kForEver, 0), &grant);
+        Absorb(scribe.fast_path.Renew(0, kForEver, 0), &grant);
         if (round % 2 == 0) DriveUntil(*scribe.journal, [&] { return acknowledged > before; });
         if (round == 19 && term % 2 == 0) {
           link->Abort();
           DriveUntil(*scribe.journal, [&] { return scribe.is_handed_back.load(); });
         }
-        Absorb(scribe.fast_path.Revoke().progress, &grant);
+        Absorb(scribe.fast_path.Revoke(0).progress, &grant);
         CHECK_EQUAL(scribe.Tail(), grant.tail);
       }
       scribe.Await(scribe.journal->SaveHardState(0, {term + 1, Incarnation(1)}));
@@ -132,7 +170,7 @@ TEST("a grant fails while the fast path's thread cannot start, and a later grant
   const auto link = std::make_shared<Connection>(socket(AF_UNIX, SOCK_STREAM, 0),
                                                  Connection::Options{false, kMaxBytes, kMaxBytes}, nullptr);
   const auto grant = [&] {
-    return scribe.fast_path.Grant(*scribe.journal, link, QuietGrant(1, scribe.Tail()), kForEver, 0);
+    return scribe.fast_path.Grant(*scribe.journal, 0, link, QuietGrant(1, scribe.Tail()), kForEver, 0);
   };
   rlimit before;
   CHECK(getrlimit(RLIMIT_NOFILE, &before) == 0);
@@ -142,5 +180,78 @@ TEST("a grant fails while the fast path's thread cannot start, and a later grant
   CHECK(setrlimit(RLIMIT_NOFILE, &before) == 0);
   CHECK(refused.is_short());
   CHECK_OK(grant());
-  scribe.fast_path.Revoke();
+  scribe.fast_path.Revoke(0);
+}
+
+TEST("the appends of several sublogs that arrive together share their syncs, and each sync is reported once") {
+  if (!RingIsHere()) return;
+  constexpr uint64_t kShards = 8;
+  Scribe scribe(WriteMode::kRing);
+  std::deque<Shard> shards;
+  std::deque<Leader> leaders;
+  for (uint64_t sublog = 0; sublog < kShards; ++sublog) leaders.emplace_back(shards.emplace_back(scribe, sublog));
+  // While this thread holds the journal's index, the fast path cannot get past its first append. So the other appends
+  // are all waiting when the next round begins.
+  (void)scribe.fast_path.Renew(0, kForEver, 0);
+  const uint64_t events = scribe.events;
+  scribe.journal->VisitSublog(0, [&](const Sublog&) {
+    for (Leader& leader : leaders) leader.Send(2);
+  });
+  for (Leader& leader : leaders) CHECK_EQUAL(leader.NextDurable(), 2u);
+  size_t reported = 0;
+  for (uint64_t sublog = 0; sublog < kShards; ++sublog) {
+    CHECK_EQUAL(scribe.Tail(sublog), 2u);
+    reported += scribe.fast_path.Revoke(sublog).progress.syncs_micros.size();
+  }
+  // That makes two syncs. The journal's timer can add one, if it writes a seal in the middle of a round.
+  CHECK(reported >= 1 && reported <= kShards / 2);
+  CHECK_EQUAL(reported, scribe.events - events);
+}
+
+TEST("a batch that names a sublog is refused, and only its own link is handed back") {
+  Scribe scribe(RingIsHere() ? WriteMode::kRing : WriteMode::kDataSync);
+  const Shard first(scribe, 3);
+  const Shard second(scribe, 4);
+  Leader wrong(first);
+  Leader right(second);
+  wrong.Send(2, 3);
+  DriveUntil(*scribe.journal, [&] { return scribe.is_handed_back.load(); });
+  CHECK(scribe.fast_path.HandedBack() == std::vector<uint64_t>{3});
+  right.Send(2);
+  CHECK_EQUAL(right.NextDurable(), 2u);
+  CHECK(scribe.fast_path.Revoke(3).was_handed_back);
+  right.Send(3);
+  CHECK_EQUAL(right.NextDurable(), 3u);
+  CHECK(!scribe.fast_path.Revoke(4).was_handed_back);
+  CHECK_EQUAL(scribe.Tail(3), 1u);
+}
+
+TEST("R4 R14: busy sublogs all advance, while the grant of another sublog ends and begins again and again") {
+  for (const WriteMode mode : {WriteMode::kRing, WriteMode::kDataSync}) {
+    if (mode == WriteMode::kRing && !RingIsHere()) continue;
+    Scribe scribe(mode);
+    std::deque<Shard> shards;
+    for (uint64_t sublog = 0; sublog < 4; ++sublog) {
+      Shard& shard = shards.emplace_back(scribe, sublog);
+      shard.leader = std::thread(Lead, shard.leader_descriptor, std::cref(*scribe.journal), 1, 1,
+                                 std::ref(shard.acknowledged), sublog);
+    }
+    FastPath::Grant grant = QuietGrant(1, 1);
+    for (int round = 0; round < 10; ++round) {
+      Absorb(scribe.fast_path.Revoke(2).progress, &grant);
+      for (const uint64_t sublog : {0, 1, 3}) {
+        const uint64_t before = shards[sublog].acknowledged;
+        DriveUntil(*scribe.journal, [&] { return shards[sublog].acknowledged > before; });
+      }
+      CHECK_EQUAL(scribe.Tail(2), grant.tail);
+      CHECK(shards[2].acknowledged <= grant.acknowledged);
+      CHECK_OK(scribe.fast_path.Grant(*scribe.journal, 2, shards[2].link, grant, kForEver, 0));
+      DriveUntil(*scribe.journal, [&] { return shards[2].acknowledged > grant.tail; });
+    }
+    for (uint64_t sublog = 0; sublog < shards.size(); ++sublog) {
+      CHECK(!scribe.fast_path.Revoke(sublog).was_handed_back);
+      shards[sublog].link->Abort();
+      shards[sublog].leader.join();
+    }
+  }
 }

@@ -1,5 +1,7 @@
 // Tests the zeros that the journal writes ahead of the log to make small writes cheaper: when it writes them, and that
 // they never overwrite a block.
+#include <thread>
+
 #include "test/support/full_disk.h"
 #include "test/support/scratch.h"
 
@@ -30,12 +32,15 @@ class CountingQueue final : public WriteQueue {
 
 // A journal on the simulated disk that has just left its first segment, which has zeros from the start.
 struct Growing {
-  Growing() {
+  Growing() : Growing(kSegmentBytes, false) {
+    while (journal->stats().segments < 2) Append(1, kLarge);
+  }
+  Growing(uint64_t segment_bytes, bool defers_zeros) {
     FormatOptions format = TinyFormat();
-    format.segment_bytes = kSegmentBytes;
+    format.segment_bytes = segment_bytes;
+    format.defers_zeros = defers_zeros;
     CHECK_OK(Journal::Format(*disk, format));
     Open();
-    while (journal->stats().segments < 2) Append(1, kLarge);
   }
   void Open() {
     disk->UseQueues([this] { return std::make_unique<CountingQueue>(in_holes); });
@@ -67,6 +72,23 @@ struct Growing {
   Recorder recorder;
   Model model;
   std::unique_ptr<Journal> journal;
+};
+
+// A new journal on the simulated disk, whose first segment has zeros only at its beginning.
+struct Fresh : Growing {
+  static constexpr uint64_t kBytes = 2 << 20;
+
+  Fresh() : Growing(kBytes, true) {}
+  void Rest(uint32_t files) {
+    journal->PrepareWhileIdle(files);
+    while (journal->Drive(true)) continue;
+  }
+  // Appends large blocks until the journal has begun the segment `number`. Returns how many of them landed in a hole.
+  int AppendInto(uint64_t number) {
+    int blocks_in_holes = 0;
+    while (journal->stats().segments < number) blocks_in_holes += Append(1, kLarge);
+    return blocks_in_holes + Append(1, kLarge);
+  }
 };
 
 }  // namespace
@@ -136,4 +158,133 @@ TEST("a stalled write of zeros delays only a block that would overlap it") {
   Result<std::unique_ptr<Journal>> reopened = Journal::Open(disk, options, again);
   CHECK_OK(reopened.status());
   CHECK(Describe(*reopened.value()) == model.Describe());
+}
+
+TEST("a journal whose zeros are deferred writes into holes, unless it has been idle") {
+  Fresh hurried;
+  CHECK_EQUAL(hurried.Append(10, kLarge), 0);
+  CHECK(hurried.Append(15, kLarge) > 0);
+  Fresh rested;
+  rested.Rest(1);
+  rested.Rest(0);
+  CHECK_EQUAL(rested.journal->stats().free_segments, uint64_t{0});
+  CHECK_EQUAL(rested.Append(25, kLarge), 0);
+}
+
+TEST("an idle journal prepares free segments, and after a restart no block of theirs lands in a hole") {
+  Fresh log;
+  log.Rest(3);
+  CHECK_EQUAL(log.journal->stats().free_segments, uint64_t{2});
+  CHECK_OK(log.journal->Close());
+  log.Open();
+  CHECK_EQUAL(log.AppendInto(3), 0);
+  CHECK_EQUAL(log.journal->stats().free_segments, uint64_t{0});
+  CHECK(log.AppendInto(4) > 0);
+  log.CutPower(1);
+  CHECK(Describe(*log.journal) == log.model.Describe());
+}
+
+TEST("a prepared free segment becomes a segment without being filled again") {
+  const auto writes_to_free_segments = [](uint32_t files) {
+    Fresh log;
+    log.Rest(files);
+    log.Rest(0);
+    const uint64_t before = log.disk->operations();
+    log.AppendInto(2);
+    int writes = 0;
+    for (uint64_t at = before + 1; at <= log.disk->operations(); ++at) writes += log.disk->SiteOf(at) == "write spare-";
+    return writes;
+  };
+  CHECK_EQUAL(writes_to_free_segments(1), 1);
+  CHECK_EQUAL(writes_to_free_segments(2), 1);
+}
+
+TEST("an idle journal writes no zeros after large blocks, until small blocks outweigh them") {
+  Growing log;
+  const auto operations_of_a_rest = [&] {
+    const uint64_t before = log.disk->operations();
+    log.journal->PrepareWhileIdle(4);
+    while (log.journal->Drive(true)) continue;
+    log.journal->PrepareWhileIdle(0);
+    return log.disk->operations() - before;
+  };
+  CHECK_EQUAL(operations_of_a_rest(), uint64_t{0});
+  CHECK(log.Append(20, kLarge) >= 20);
+  log.Append(30, kSmall);
+  CHECK_EQUAL(operations_of_a_rest(), uint64_t{0});
+  log.Append(150, 16 << 10);
+  CHECK(operations_of_a_rest() > 0);
+  CHECK_EQUAL(log.Append(40, kLarge), 0);
+}
+
+TEST("an idle journal prepares no more free segments than it may keep") {
+  Fresh log;
+  log.Rest(10);
+  CHECK_EQUAL(log.journal->stats().free_segments, uint64_t{TinyOpen().max_free_segments});
+}
+
+TEST("prepared free segments that were given up are not prepared again") {
+  Fresh log;
+  log.Rest(3);
+  log.journal->GiveUpFreeSegments();
+  log.Rest(3);
+  CHECK_EQUAL(log.journal->stats().free_segments, uint64_t{0});
+}
+
+TEST("a disk without room for a prepared free segment is no shortage for the journal") {
+  Fresh log;
+  log.disk->SetFull(true);
+  log.Rest(3);
+  CHECK_EQUAL(log.journal->stats().free_segments, uint64_t{0});
+  CHECK_OK(log.journal->space());
+  CHECK_EQUAL(log.Append(3, kSmall), 0);
+}
+
+TEST("a power cut or an error at any step of an idle journal loses no record, and leaves usable files") {
+  for (const Fault fault : {Fault::kCrash, Fault::kError, Fault::kNoSpace}) {
+    for (uint64_t step = 1;; ++step) {
+      Fresh log;
+      log.Append(2, kSmall);
+      const uint64_t planned = log.disk->operations() + step;
+      log.disk->Plan(planned, fault);
+      log.Rest(2);
+      if (log.disk->operations() < planned) {
+        CHECK(step > 10);
+        break;
+      }
+      if (fault == Fault::kCrash) log.CutPower(step);
+      CHECK(Describe(*log.journal) == log.model.Describe());
+      log.Rest(step % 2 == 0 ? 2 : 0);
+      log.Append(40, kLarge);
+      log.CutPower(step);
+      CHECK(!log.journal->report().torn);
+      CHECK(Describe(*log.journal) == log.model.Describe());
+    }
+  }
+}
+
+TEST("a journal with threads writes zeros only after a rest, and a stalled piece delays no block before it") {
+  if (!RingIsHere()) return;
+  const Scratch scratch;
+  FormatOptions format = TinyFormat();
+  format.directory = scratch.path();
+  format.segment_bytes = kSegmentBytes;
+  format.defers_zeros = true;
+  FullDisk disk(PosixFileSystem(), true);
+  CHECK_OK(Journal::Format(disk, format));
+  Durable durable;
+  const auto opening_at = std::chrono::steady_clock::now();
+  Result<std::unique_ptr<Journal>> opened =
+      Journal::Open(disk, Options(scratch, WriteMode::kRing, DrivenBy::kCaller), durable);
+  CHECK_OK(opened.status());
+  Journal& journal = *opened.value();
+  disk.zeros_latch().Shut();
+  journal.PrepareWhileIdle(2);
+  while (!disk.zeros_latch().holds()) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  CHECK(std::chrono::steady_clock::now() - opening_at >= ZeroFiller::kIdleAfter);
+  Result<uint64_t> write_sequence = journal.Append(MakeBatch(0, 1, 1, 1, kSmall));
+  CHECK_OK(write_sequence.status());
+  DriveUntil(journal, durable, write_sequence.value());
+  disk.zeros_latch().Open();
+  CHECK_OK(journal.Close());
 }

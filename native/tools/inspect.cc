@@ -105,6 +105,7 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   const LogIndex& index = recovered.value().index;
   inspection.damage = index.Damage();
   for (const auto& [sublog, log] : index.sublogs()) {
+    if (log.is_deleted()) continue;
     inspection.logs.push_back({sublog, log.log_start(), log.tail(), log.bytes(), log.value()});
   }
   return inspection;

@@ -51,7 +51,9 @@ Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directo
   Cut cut;
   cut.at = refused.end;
   cut.last_sequence = kept.value().report.last_sequence;
-  for (const auto& [sublog, log] : kept.value().index.sublogs()) cut.keeps.push_back({sublog, log.tail()});
+  for (const auto& [sublog, log] : kept.value().index.sublogs()) {
+    if (!log.is_deleted()) cut.keeps.push_back({sublog, log.tail()});
+  }
   // If the valid data ends with the footer of a full segment, the data to be removed begins in the next segment.
   const Position trailing_data = refused.finished ? Position{refused.end.segment + 1, 0} : refused.end;
   Result<TrailingData> trailing = ScanTrailingData(files, directory, identity, volume, trailing_data);

@@ -5,5 +5,6 @@
 #include "addon/addon_journal.cc"
 #include "addon/addon_links.cc"
 #include "addon/addon_loop.cc"
+#include "addon/addon_reads.cc"
 #include "addon/addon_tls.cc"
 #include "addon/memory_holder.cc"

@@ -127,6 +127,15 @@ class GroupCommit {
   // Checks that `batches` batches with `record_bytes` bytes in total can be appended. Success is a promise: until the
   // next AdmitAll() call, Append() refuses none of these batches for lack of space or memory.
   Status AdmitAll(size_t batches, size_t record_bytes);
+  // These two methods let a caller use AdmitAll() for its own batches, and then put an earlier promise back in force.
+  size_t promised_bytes() const {
+    const std::lock_guard lock(mutex_);
+    return promised_bytes_;
+  }
+  void RestorePromise(size_t promised_bytes) {
+    const std::lock_guard lock(mutex_);
+    promised_bytes_ = promised_bytes;
+  }
   // Returns OK if there is room for some small records, such as votes and truncations.
   Status AdmitSmall();
   // Changes the maximum number of blocks in flight.

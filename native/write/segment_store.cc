@@ -42,8 +42,12 @@ SegmentStore::SegmentStore(FileSystem& files, Options options, const std::vector
       options_(std::move(options)),
       small_sizes_(SmallSizes(existing, options_.segment_bytes)),
       free_segments_(std::move(free_segments)) {
-  for (const uint64_t free_segment : free_segments_)
+  for (const uint64_t free_segment : free_segments_) {
     next_new_free_segment_ = std::max(next_new_free_segment_, free_segment + 1);
+    // Prepared free segments are filled one after the other, so only the newest can have holes.
+    if (IsPreparedFreeSegment(free_segment)) unfilled_ = std::max(unfilled_, free_segment);
+  }
+  next_prepared_free_segment_ = std::max(next_prepared_free_segment_, unfilled_ + 1);
   // Free segments are used from the back. Files that were never segments were created for the next segments, whose
   // sizes may differ, so use those files in the order of their creation.
   std::reverse(std::ranges::lower_bound(free_segments_, kFirstNewFreeSegment), free_segments_.end());
@@ -135,13 +139,14 @@ void SegmentStore::KeepReserveThrough(uint64_t number) {
   if (std::exchange(reserve_through_, number) != number) Notify();
 }
 
-Status SegmentStore::ReserveThrough(uint64_t number) {
+Status SegmentStore::ReserveThrough(uint64_t number, bool may_wait) {
   std::unique_lock lock(mutex_);
   while (number > LastWithSpace()) {
     // During a shortage, fail at once if the background thread will retry, or if reserving a file may not help.
     if (space_.is_short() && (options_.own_thread || reservation_failed_))
       return space_.shortage().code() == Code::kNoSpace ? space_.shortage() : Status();
     if (reserve_space_.is_short() && options_.own_thread) return reserve_space_.shortage();
+    if (!may_wait && options_.own_thread) return Status();
     if (reserving_) {
       changed_.wait(lock);
     } else if (const Status status = GrowReserve(lock); !status.ok()) {
@@ -315,6 +320,7 @@ void SegmentStore::OnLost(std::function<void(const Status&)> callback) {
 void SegmentStore::GiveUpFreeSegments() {
   std::lock_guard lock(mutex_);
   give_up_free_segments_ = true;
+  has_stopped_preparing_ = true;  // Otherwise the files would be written and deleted in turns.
   Notify();
 }
 
@@ -323,6 +329,59 @@ void SegmentStore::GiveBackBelow(uint64_t number) {
   give_back_below_ = number;
   give_up_free_segments_ = true;
   Notify();
+}
+
+bool SegmentStore::HasUnfilled() const { return std::ranges::find(free_segments_, unfilled_) != free_segments_.end(); }
+
+bool SegmentStore::MayPrepare(uint32_t files) const {
+  if (has_stopped_preparing_ || space_.is_short() || reserving_) return false;
+  if (HasUnfilled()) return true;
+  // The next segments of a journal that starts small have other sizes than a free segment.
+  if (small_sizes_.contains(headers_.rbegin()->first + 1)) return false;
+  return free_segments_.size() < options_.max_free_segments &&
+         headers_.size() + reserved_.size() + free_segments_.size() < files;
+}
+
+bool SegmentStore::LacksPrepared(uint32_t files) const {
+  std::lock_guard lock(mutex_);
+  return MayPrepare(files);
+}
+
+void SegmentStore::PrepareFreeSegment(uint32_t files, const std::function<Result<bool>(File&)>& fill) {
+  std::unique_lock lock(mutex_);
+  if (!MayPrepare(files)) return;
+  // While `reserving_` is set, no other thread picks a free segment. So no zero can land in a file that has blocks.
+  reserving_ = true;
+  const bool is_new = !HasUnfilled();
+  const uint64_t number = is_new ? next_prepared_free_segment_++ : unfilled_;
+  lock.unlock();
+  const Result<bool> has_holes = [&]() -> Result<bool> {
+    const bool direct = options_.volume.direct;
+    if (is_new) {
+      const Status status = CreatePreparedFreeSegment(files_, options_.directory, next_new_free_segment_++, number,
+                                                      options_.segment_bytes, direct);
+      return status.ok() ? Result<bool>(true) : status;
+    }
+    Result<std::unique_ptr<File>> file =
+        files_.Open(JoinPath(options_.directory, FreeSegmentName(number)), OpenMode::kReadWrite, direct);
+    return file.ok() ? fill(*file.value()) : file.status();
+  }();
+  // After a failed write or sync, nobody knows what the file holds (R30). A file that could not be opened is unchanged.
+  const bool is_suspect = !has_holes.ok() && has_holes.status().code() != Code::kExhausted;
+  if (is_suspect && !is_new) (void)files_.Remove(JoinPath(options_.directory, FreeSegmentName(number)));
+  lock.lock();
+  if (is_suspect) std::erase(free_segments_, number);
+  // Free segments are used from the back, and this one is the least ready.
+  if (is_new && has_holes.ok()) free_segments_.insert(free_segments_.begin(), number);
+  unfilled_ = has_holes.ok() && has_holes.value() ? number : 0;
+  if (!has_holes.ok()) has_stopped_preparing_ = true;
+  reserving_ = false;
+  Notify();
+}
+
+void SegmentStore::WakeAt(Space::Clock::time_point at) {
+  std::lock_guard lock(mutex_);
+  wake_at_ = at;
 }
 
 void SegmentStore::Wake() {
@@ -690,12 +749,13 @@ void SegmentStore::Run() {
     const uint64_t noticed = notices_;
     if (Work(lock)) continue;
     const auto callback = on_idle_;
+    wake_at_ = Space::Clock::time_point::max();
     lock.unlock();
     const bool has_more_work = callback && callback();
     lock.lock();
     if (has_more_work) continue;
     const auto changed = [&] { return stopped_ || notices_ != noticed; };
-    const auto next = std::min(space_.is_short() ? space_.next_try() : ReserveDueAt(), next_poll_);
+    const auto next = std::min({space_.is_short() ? space_.next_try() : ReserveDueAt(), next_poll_, wake_at_});
     if (next == Space::Clock::time_point::max()) {
       changed_.wait(lock, changed);
     } else {

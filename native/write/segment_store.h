@@ -16,6 +16,7 @@
 // thread that appends the batch reserves that space itself, or waits briefly for the background thread to do so.
 //
 // The journal can also have space reserved for several segments ahead, as its "space reserve" (journal_reserve.cc).
+// And while the journal is idle, the store can create free segments in advance and fill them (zero_filler.h).
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -84,7 +85,8 @@ class SegmentStore {
   // Makes the background thread keep disk space reserved for all segments up to `number`, as the space reserve.
   void KeepReserveThrough(uint64_t number);
   // Like SpaceFor(), for a part of the space reserve. Only a full disk is an error, which reserve_space() then reports.
-  Status ReserveThrough(uint64_t number);
+  // Unless `may_wait` is true, this leaves the work to the background thread, and returns OK until that has failed.
+  Status ReserveThrough(uint64_t number, bool may_wait);
   // Returns NO_SPACE while the disk has no room for the whole space reserve. A change calls the callback of OnSpace().
   Status reserve_space() const;
   // Returns the error that prevents new segments, such as a full disk, or OK if there is none. When the result changes,
@@ -135,6 +137,14 @@ class SegmentStore {
   void GiveUpFreeSegments();
   // Like GiveUpFreeSegments(), and segments below `number` will be deleted, not kept for reuse, when they are released.
   void GiveBackBelow(uint64_t number);
+  // True if PrepareFreeSegment() has work to do: a prepared free segment has holes, or the journal has fewer than
+  // `files` segments and free segments. Always false after a failure of that work, or once free segments were given up.
+  bool LacksPrepared(uint32_t files) const;
+  // Creates a prepared free segment (format/free_segment.h), or calls `fill` to write one piece of zeros into one.
+  // `fill` returns whether the file has more holes. Only the journal's background work calls this.
+  void PrepareFreeSegment(uint32_t files, const std::function<Result<bool>(File&)>& fill);
+  // For the callback of OnIdle(): makes the background thread call that callback again at the time `at`, at the latest.
+  void WakeAt(Space::Clock::time_point at);
   // Wakes the background thread: new records are durable, so the callback set by OnIdle() may have work.
   void Wake();
   // Sets a callback that the background thread calls when idle. The callback returns true if it may have more work.
@@ -150,6 +160,8 @@ class SegmentStore {
  private:
   SegmentHeader NewHeader(uint64_t number);
   Status CheckPresent();
+  bool HasUnfilled() const;
+  bool MayPrepare(uint32_t files) const;
   Status Reserve(std::unique_lock<std::mutex>& lock);
   Result<uint64_t> FindSpace(std::optional<uint64_t> free_segment, uint64_t bytes);
   Status Prepare(std::unique_lock<std::mutex>& lock, uint64_t number);
@@ -216,6 +228,10 @@ class SegmentStore {
   // True if the last attempt to make a segment ran out of resources, even though disk space was reserved.
   bool reservation_failed_ = false;
   uint64_t next_new_free_segment_ = kFirstNewFreeSegment;
+  uint64_t next_prepared_free_segment_ = kFirstPreparedFreeSegment;
+  uint64_t unfilled_ = 0;  // The prepared free segment that may still have holes; 0 if none.
+  bool has_stopped_preparing_ = false;
+  Space::Clock::time_point wake_at_ = Space::Clock::time_point::max();
   struct Finished {
     Trailer trailer;
     std::unique_ptr<SectorSums> sums;

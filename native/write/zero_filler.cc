@@ -3,7 +3,8 @@
 // A "hole" is a part of a segment file that has never been written. A "piece" is one write of zeros into a hole.
 //
 // Zeros pay off only while the journal's blocks are small. So each small block adds to a budget of zeros to write, and
-// a background thread spends that budget on the next piece.
+// a background thread spends that budget on the next piece. An idle journal needs no budget, unless most of its latest
+// bytes came in large blocks.
 #include "write/zero_filler.h"
 
 #include <algorithm>
@@ -26,6 +27,11 @@ constexpr uint32_t kZerosPercent = 160;
 constexpr uint32_t kMinNearPieceBytes = 256 << 10;
 // Maximum size of a piece. If the background thread is late, it must not catch up in one burst that delays blocks.
 constexpr uint32_t kMaxPieceBytes = 768 << 10;
+// Size of a piece while the journal is idle. The first block after the rest may have to wait for one such write.
+constexpr uint32_t kIdlePieceBytes = 512 << 10;
+// The writer counts as one of large blocks while these lead the small blocks by more than this many bytes. The lead is
+// capped at twice as much. So neither one large block, nor the few small blocks after a burst, change the verdict.
+constexpr int64_t kLargeLeadBytes = 2 << 20;
 
 }  // namespace
 
@@ -33,6 +39,7 @@ bool ZeroFiller::Reserve(Position end) {
   const std::lock_guard lock(mutex_);
   SCRIPTORIUM_ASSERT(end >= reserved_, "the range that is protected from zeros never shrinks");
   reserved_ = end;
+  busy_at_ = Space::Clock::now();
   refused_ = piece_ && *piece_ < end;
   return !refused_;
 }
@@ -44,6 +51,10 @@ void ZeroFiller::AwaitPiece() {
 
 void ZeroFiller::Count(uint32_t block_bytes) {
   const std::lock_guard lock(mutex_);
+  const bool wrote_large_blocks = WritesLargeBlocks();
+  const int64_t gain = block_bytes < kLargeBlockBytes ? -int64_t{block_bytes} : int64_t{block_bytes};
+  large_lead_ = std::clamp<int64_t>(large_lead_ + gain, 0, 2 * kLargeLeadBytes);
+  if (wrote_large_blocks && !WritesLargeBlocks()) segments_.Wake();
   bytes_ += block_bytes;
   if (++blocks_ < kBlocksPerPiece) return;
   const bool earns = bytes_ < kBlocksPerPiece * kLargeBlockBytes && segments_.Exists(Next().segment);
@@ -52,25 +63,79 @@ void ZeroFiller::Count(uint32_t block_bytes) {
   if (IsDue()) segments_.Wake();
 }
 
-// Returns the position at which to look for the next hole. Callers of Next() and IsDue() must hold the mutex.
+// Returns the position at which to look for the next hole. Callers of the next three methods hold the mutex.
 Position ZeroFiller::Next() const {
   return std::max(filled_, Position{reserved_.segment, reserved_.offset + kGapBytes});
 }
 
 bool ZeroFiller::IsDue() const { return earned_ > (Next().segment == reserved_.segment ? kMinNearPieceBytes : 0); }
 
+bool ZeroFiller::WritesLargeBlocks() const { return large_lead_ > kLargeLeadBytes; }
+
 bool ZeroFiller::Step() {
   std::unique_lock lock(mutex_);
   if (!IsDue()) return false;
-  const Position from = Next();
   const uint32_t bytes = std::exchange(earned_, 0);
-  if (!segments_.Exists(from.segment)) return false;
+  if (!segments_.Exists(Next().segment)) return false;
+  FillNext(lock, bytes);
+  return true;
+}
+
+void ZeroFiller::PrepareWhileIdle(uint32_t files) {
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(wanted_files_, files) != files) segments_.Wake();
+}
+
+bool ZeroFiller::StepIfIdle() {
+  std::unique_lock lock(mutex_);
+  const uint32_t files = wanted_files_;
+  if (files == 0 || WritesLargeBlocks()) return false;
+  const bool is_in_segment = segments_.Exists(Next().segment);
+  if (!is_in_segment && !segments_.LacksPrepared(files)) return false;
+  if (segments_.options().own_thread && Space::Clock::now() < busy_at_ + kIdleAfter) {
+    segments_.WakeAt(busy_at_ + kIdleAfter);
+    return false;
+  }
+  if (is_in_segment) {
+    FillNext(lock, kIdlePieceBytes);
+  } else {
+    lock.unlock();
+    segments_.PrepareFreeSegment(files, [this](File& file) { return FillFreeSegment(file); });
+  }
+  return true;
+}
+
+// Writes a piece into the first hole of a free segment. Returns false if the file has no hole.
+Result<bool> ZeroFiller::FillFreeSegment(File& file) {
+  const uint32_t alignment = segments_.options().volume.alignment;
+  const Hole hole = file.NextHole(0);
+  const uint64_t begin = RoundUp(hole.begin, alignment);
+  const uint64_t end = std::min(begin + kIdlePieceBytes, RoundDown(hole.end, alignment));
+  if (end <= begin) return false;
+  // Sync each piece, so that the next block's flush has none of this work left to do.
+  Status status = WriteZeros(file, begin, end);
+  if (status.ok()) status = file.DataSync();
+  if (!status.ok()) return status;
+  // A file system that compresses, such as ZFS, turns zeros into a hole again. Filling that hole would never end.
+  if (const Hole left = file.NextHole(0); left.begin < left.end && left.begin < end)
+    return Status(Code::kBadOption, file.path() + ": the file system does not store zeros");
+  return true;
+}
+
+Status ZeroFiller::WriteZeros(File& file, uint64_t begin, uint64_t end) {
+  if (!zeros_) zeros_.emplace(kMaxPieceBytes, kMaxAlignment);
+  SCRIPTORIUM_ASSERT(end - begin <= zeros_->size(), "a piece is no larger than the buffer of zeros");
+  return WriteFully(file, zeros_->data(), end - begin, begin, segments_.options().volume.alignment);
+}
+
+// Writes a piece of up to `bytes` bytes ahead of the log. The mutex is unlocked meanwhile.
+void ZeroFiller::FillNext(std::unique_lock<std::mutex>& lock, uint32_t bytes) {
+  const Position from = Next();
   lock.unlock();
   // If the segment has no more holes, go on to the next segment. Do the same after an error: zeros are optional.
   const Position reached = Fill(from, bytes).value_or(Position{from.segment + 1, 0});
   lock.lock();
   filled_ = reached;
-  return true;
 }
 
 // Writes a piece into the first hole at or after `from`. Returns the position at which to continue, or std::nullopt if
@@ -84,10 +149,8 @@ std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
   const uint64_t end = std::min(RoundUp(begin + bytes, volume.alignment), RoundDown(hole.end, volume.alignment));
   if (hole.begin == hole.end || hole.end > kMaxSegmentBytes) return std::nullopt;
   if (end <= begin) return Position{from.segment, static_cast<uint32_t>(hole.end)};
-  if (!zeros_) zeros_.emplace(kMaxPieceBytes, kMaxAlignment);
-  SCRIPTORIUM_ASSERT(end - begin <= zeros_->size(), "a piece is no larger than the buffer of zeros");
   if (!BeginPiece({from.segment, static_cast<uint32_t>(begin)})) return from;
-  Status status = WriteFully(*file.value(), zeros_->data(), end - begin, begin, volume.alignment);
+  Status status = WriteZeros(*file.value(), begin, end);
   EndPiece();
   // Zeros need not be durable, but if they stayed in the page cache, the next block's sync would have to flush them.
   if (status.ok() && !volume.direct) status = file.value()->DataSync();

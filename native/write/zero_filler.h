@@ -8,6 +8,12 @@
 // budget in "pieces". A piece is one write of zeros into a hole ahead of the end of the log: in the current segment,
 // or in the next segment if the current one has no such hole left.
 //
+// Zeros that are written beside the blocks compete with them for the disk, and large blocks get none. So a new journal
+// is slower than one that reuses its segments. If its owner asks for it, the journal therefore also writes pieces while
+// it is idle, without a budget: first into the segments that exist, and then into free segments that it creates for
+// this. It looks for new blocks before each piece, so an append shares the disk with at most one. After large blocks it
+// writes none, or a writer that pauses between bursts of large records would have each byte written twice.
+//
 // Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The only
 // danger is that a piece overwrites a block. So the writer calls Reserve() before it writes each block.
 #ifndef SCRIPTORIUM_ZERO_FILLER_H_
@@ -30,6 +36,8 @@ class ZeroFiller {
   static constexpr uint32_t kLargeBlockBytes = 32 << 10;
   // A piece starts at least this far after the end of the log, so that it is normally written before blocks reach it.
   static constexpr uint32_t kGapBytes = 512 << 10;
+  // The journal is idle when it has begun no block for this long.
+  static constexpr std::chrono::milliseconds kIdleAfter{500};
 
   // `end` is where the log ends now. `on_free` is called, on any thread, when a refused Reserve() can be retried.
   ZeroFiller(SegmentStore& segments, Position end, std::function<void()> on_free)
@@ -44,10 +52,18 @@ class ZeroFiller {
   void Count(uint32_t block_bytes);
   // Writes one piece, or returns false if no piece is due. Only the journal's background work calls this.
   bool Step();
+  // Sets how many segments and free segments StepIfIdle() aims at. With 0, which is the default, it does nothing.
+  void PrepareWhileIdle(uint32_t files);
+  // Like Step(), for the work of an idle journal. A journal without threads counts as idle at each call.
+  bool StepIfIdle();
 
  private:
   Position Next() const;
   bool IsDue() const;
+  bool WritesLargeBlocks() const;
+  void FillNext(std::unique_lock<std::mutex>& lock, uint32_t bytes);
+  Result<bool> FillFreeSegment(File& file);
+  Status WriteZeros(File& file, uint64_t begin, uint64_t end);
   std::optional<Position> Fill(Position from, uint32_t bytes);
   bool BeginPiece(Position at);
   void EndPiece();
@@ -65,6 +81,9 @@ class ZeroFiller {
   uint32_t earned_ = 0;            // The budget: size of the next piece in bytes.
   uint32_t blocks_ = 0;            // Number of blocks since the budget was last updated.
   uint32_t bytes_ = 0;             // Total size of these blocks.
+  int64_t large_lead_ = 0;         // By how many bytes the latest large blocks outweigh the latest small blocks.
+  uint32_t wanted_files_ = 0;      // The argument of PrepareWhileIdle().
+  Space::Clock::time_point busy_at_ = Space::Clock::now();  // When the last block was begun, or the journal was opened.
 };
 
 }  // namespace scriptorium

@@ -29,3 +29,19 @@ export const nextChange = (millis: number): Promise<boolean> =>
     const cancel = systemClock.setTimer(millis, () => end(false));
     changes.subscribe(changed);
   });
+
+const POLL_MILLIS = { min: 10, max: 250 };
+
+/**
+ * Resolves with true once `holds` returns true, or with false once `isOver` does. The condition is checked whenever a
+ * change is announced, and also by polling at growing intervals. Polling is needed because a server does not announce
+ * that it has caught up with the log. Such an announcement would slow down every append.
+ */
+export async function untilHolds(holds: () => boolean, isOver: () => boolean): Promise<boolean> {
+  let millis = POLL_MILLIS.min;
+  while (!isOver()) {
+    if (holds()) return true;
+    millis = (await nextChange(millis)) ? POLL_MILLIS.min : Math.min(POLL_MILLIS.max, 2 * millis);
+  }
+  return false;
+}

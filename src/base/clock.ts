@@ -1,5 +1,14 @@
 /** Clocks and timers. Most code is given a `Clock`, so that tests can control time. */
-import { bootMillis } from './addon/addon.ts';
+import { bootMillis } from './addon/portable.ts';
+
+// These functions are taken now, so that calls are still sent and answered when a test has switched on fake timers.
+const { nextTick } = process;
+// Fake timers that are on already must not be kept for ever. Those of Vitest and Jest have the property `clock`, and
+// those of node:test are bound private methods.
+const areFake = 'clock' in setTimeout || setTimeout.name.startsWith('bound #');
+// Jest's environment jsdom has no `setImmediate`, and importing a state machine must still work there.
+const canKeepTimers = !areFake && typeof setImmediate === 'function';
+const timers = canKeepTimers ? { setTimeout, clearTimeout, setImmediate, clearImmediate } : globalThis;
 
 /** Time and timers, which a test or a simulator can replace. */
 export interface Clock {
@@ -20,25 +29,39 @@ export interface Clock {
 
 /** The system clock, with timers that do not keep the process alive. */
 export const idleClock: Pick<Clock, 'now' | 'setTimer'> = {
-  now: bootMillis,
+  now: () => bootMillis(),
   setTimer(millis, callback) {
     const timer = setTimeout(callback, millis).unref();
     return () => clearTimeout(timer);
   },
 };
 
+/**
+ * Stands in for `setImmediate` where that is fake or missing. A message arrives in a later turn of the event loop too.
+ */
+function afterMessage(callback: () => void): () => void {
+  const { port1, port2 } = new MessageChannel();
+  port1.once('message', () => {
+    port1.close();
+    callback();
+  });
+  port2.postMessage(null);
+  return () => port1.removeAllListeners('message').close();
+}
+
 /** The clocks and timers of this process. A state machine must not use them. */
 export const systemClock: Clock = {
-  now: bootMillis,
+  now: () => bootMillis(),
   wallMillis: () => Date.now(),
   setTimer(millis, callback) {
-    const timer = setTimeout(callback, millis);
-    return () => clearTimeout(timer);
+    const timer = timers.setTimeout(callback, millis);
+    return () => timers.clearTimeout(timer);
   },
-  afterThis: (callback) => process.nextTick(callback),
+  afterThis: (callback) => nextTick(callback),
   soon(callback) {
-    const immediate = setImmediate(callback);
-    return () => clearImmediate(immediate);
+    if (!canKeepTimers) return afterMessage(callback);
+    const immediate = timers.setImmediate(callback);
+    return () => timers.clearImmediate(immediate);
   },
 };
 
@@ -73,3 +96,6 @@ export function setStallAwareTimeout(
 /** Resolves after `millis` milliseconds. */
 export const pause = (millis: number): Promise<void> =>
   new Promise((resolve) => void systemClock.setTimer(millis, resolve));
+
+/** Resolves once the event loop has handled the I/O that is waiting. A long loop awaits this between its slices. */
+export const nextTurn = (): Promise<void> => new Promise((resolve) => void systemClock.soon(resolve));

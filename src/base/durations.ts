@@ -27,12 +27,15 @@ export class Durations {
   #sumMicros = 0;
   #maxMicros = 0;
 
-  /** Counts a duration. A negative duration counts as 0, and a duration above 35 minutes counts as 35 minutes. */
-  record(micros: number): void {
+  /**
+   * Counts a duration `times` times. A negative duration counts as 0, and a duration above 35 minutes counts as 35
+   * minutes.
+   */
+  record(micros: number, times = 1): void {
     const whole = Math.min(MAX_MICROS, Math.max(0, Math.round(micros)));
-    this.#counts[bucketOf(whole)]! += 1;
-    this.#count += 1;
-    this.#sumMicros += whole;
+    this.#counts[bucketOf(whole)]! += times;
+    this.#count += times;
+    this.#sumMicros += whole * times;
     if (whole > this.#maxMicros) this.#maxMicros = whole;
   }
 

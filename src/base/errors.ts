@@ -91,6 +91,12 @@ export const ERRORS = {
     false,
     'The input of a command or query of a typed state machine does not match its schema; `issues` says where.',
   ),
+  CODE_DIFFERS: row(
+    'not-executed',
+    true,
+    'The cluster runs other code than the caller, and that code would not understand the call as the caller does. ' +
+      'The message says what differs, and what the deploy waits for. Retry after the deploy.',
+  ),
   STATE_MACHINE_FAILED: row('unknown', true, 'The state machine thread died; it is being rebuilt from the log.'),
   CHANGE_REFUSED: row(
     'not-executed',
@@ -139,6 +145,16 @@ export const ERRORS = {
     'A batch of log entries is malformed or fails its checksum. It is never stored, forwarded or applied.',
   ),
   WRONG_CLUSTER: row('not-executed', false, 'The other side belongs to another cluster; check the addresses.'),
+  NO_SUCH_MACHINE: row(
+    'not-executed',
+    false,
+    'No named machine has this name, or the machine was deleted. `scriptorium machines list` shows the names.',
+  ),
+  WRONG_SHARD: row(
+    'not-executed',
+    true,
+    'The server does not serve this shard, or not yet. Check that the named machine exists, and that a worker serves it.',
+  ),
   WRONG_PROTOCOL: row(
     'not-executed',
     false,
@@ -202,12 +218,18 @@ export const ERRORS = {
   NO_SPACE: row(
     'not-executed',
     true,
-    'The disk is full. Free some space; a running server or log then resumes by itself.',
+    'The disk, or the quota of a shard, is full. Free some space; a running server or log then resumes by itself.',
   ),
   INDEX_TAKEN: row(
     'not-executed',
     false,
     'A conditional append asked for an index that is not the next index of the log. Read the log and decide again.',
+  ),
+  EARLIER_FAILED: row(
+    'not-executed',
+    true,
+    'An earlier change to the same log failed, so this change was not made, or else the log would have a hole. ' +
+      '`cause` is the earlier error. Repeat the call if it does not depend on that change.',
   ),
   FENCED: row(
     'not-executed',
@@ -312,6 +334,14 @@ export class ScriptoriumError extends Error {
   declare readonly nextIndex?: number;
   /** With INVALID_INPUT, the reasons why the input does not match its schema. */
   declare readonly issues?: readonly InputIssue[];
+  /**
+   * With OVERLOADED, if an idempotency key has found no room: in how many milliseconds older keys will have made room.
+   * Other calls may take that room first. Other causes of OVERLOADED do not set it.
+   * @example
+   *   if (isScriptoriumError(error))
+   *     reply.code(429).header('retry-after', Math.ceil((error.retryAfterMillis ?? 1000) / 1000));
+   */
+  declare readonly retryAfterMillis?: number;
 
   /**
    * Makes an error like those of this package, for example for a test double of `LogService`.
@@ -320,7 +350,13 @@ export class ScriptoriumError extends Error {
   constructor(
     code: ErrorCode,
     message: string,
-    options?: { cause?: unknown; outcome?: Outcome; nextIndex?: number; issues?: readonly InputIssue[] },
+    options?: {
+      cause?: unknown;
+      outcome?: Outcome;
+      nextIndex?: number;
+      issues?: readonly InputIssue[];
+      retryAfterMillis?: number;
+    },
   ) {
     super(message, options?.cause === undefined ? undefined : { cause: options.cause });
     this.name = 'ScriptoriumError';
@@ -329,6 +365,7 @@ export class ScriptoriumError extends Error {
     this.retriable = ERRORS[code].retriable;
     if (options?.nextIndex !== undefined) this.nextIndex = options.nextIndex;
     if (options?.issues !== undefined) this.issues = options.issues;
+    if (options?.retryAfterMillis !== undefined) this.retryAfterMillis = options.retryAfterMillis;
   }
 }
 // A process may hold two copies of this class: one in an application's bundle, and one in the installed package. This

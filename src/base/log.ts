@@ -14,6 +14,19 @@ export interface Logger {
   error(fields: object, message: string): void;
 }
 
+/**
+ * Writes a line whose fields the logger may be unable to handle. The fields of `context.log` come from commands, and so
+ * from clients, and a serializer of pino throws on a field that it does not expect. The line is then written without its
+ * fields. This throws only if the logger fails on that line too.
+ */
+export function writeLine(log: Logger, level: keyof Logger, fields: object, message: string): void {
+  try {
+    log[level](fields, message);
+  } catch (error) {
+    log[level]({ loggerError: String(error) }, message);
+  }
+}
+
 const nothing = (): void => {};
 
 /** A `Logger` that drops everything. */

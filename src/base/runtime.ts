@@ -12,5 +12,13 @@ export { RUNTIME };
 export function checkServerRuntime(): void {
   if (RUNTIME !== 'Node.js')
     throw new ScriptoriumError('BAD_OPTION', `${RUNTIME} can be a client only; run scribes and workers with Node.js`);
+  // Newer versions of Node.js forbid fsync under the permission model, and no flag allows it again.
+  if ('permission' in process)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'scribes and workers cannot run under the permission model of Node.js, because they need fsync, an addon, ' +
+        'threads and a child process; start this process without --permission (--experimental-permission), ' +
+        'or run the servers in a process of their own and connect with a Client',
+    );
   addon();
 }

@@ -7,6 +7,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
+import { withCauses } from './causes.ts';
 import { ScriptoriumError } from './errors.ts';
 
 const FIRST_PAUSE_MILLIS = 100;
@@ -18,8 +19,8 @@ const MAX_DOUBTS = 2;
 const FEW_DESCRIPTORS = 4;
 /** Node.js reads the files of one import in parallel, so an import begins only with this many free descriptors. */
 const DESCRIPTORS_FOR_IMPORT = 16;
-/** The causes of an error are searched only to this depth, because they may form a cycle. */
-const MAX_CAUSES = 8;
+/** A process that cannot allocate a buffer of this size is short of memory. The buffer's pages are never touched. */
+const PROBE_BYTES = 256 * 1024 * 1024;
 
 /** Messages are searched as well as codes, because an error loses its code on the way from another thread. */
 const SHORTAGE = new RegExp(
@@ -34,14 +35,21 @@ const SHORTAGE = new RegExp(
 /** Node.js and node-gyp-build report a file that they cannot open as missing, and esbuild dies without a reason. */
 const DISGUISED_SHORTAGE = /Cannot find (module|package)|No native build|The service (was stopped|is no longer)/;
 
+/** An error whose message has these words is no shortage, whatever else it says. Unlike a class, words cross threads. */
+export const NO_SHORTAGE = 'the process is not short of resources, so the cause is in this code';
+
 /** An import has failed. Node.js remembers that failure for as long as the thread lives, so a retry is pointless. */
 class ImportFailed extends Error {}
 
-function mentions(pattern: RegExp, error: unknown, depth = 0): boolean {
-  if (typeof error === 'string') return pattern.test(error);
-  if (typeof error !== 'object' || error === null || error instanceof ImportFailed || depth > MAX_CAUSES) return false;
-  const { code, message, cause } = error as Record<string, unknown>;
-  return [code, message, cause].some((part) => mentions(pattern, part, depth + 1));
+function mentions(pattern: RegExp, thrown: unknown): boolean {
+  for (const error of withCauses(thrown)) {
+    if (error instanceof ImportFailed) return false;
+    const { code, message } = typeof error === 'string' ? { message: error } : Object(error);
+    const texts = [code, message].filter((text) => typeof text === 'string');
+    if (texts.some((text) => text.includes(NO_SHORTAGE))) return false;
+    if (texts.some((text) => pattern.test(text))) return true;
+  }
+  return false;
 }
 
 /** True if `error`, or one of its causes, reports a shortage. `error` may also be the text of an error. */
@@ -77,6 +85,16 @@ function lackOfDescriptors(count: number): unknown {
 
 /** True if the process is short of descriptors now. Unlike the text of an error, a user's code cannot fake this. */
 export const isShortOfDescriptors = (): boolean => lackOfDescriptors(FEW_DESCRIPTORS) !== null;
+
+/** True if the process now lacks the descriptors or the memory that loading a module may need. */
+export function isShortOfResources(): boolean {
+  try {
+    Buffer.allocUnsafeSlow(PROBE_BYTES);
+  } catch {
+    return true;
+  }
+  return lackOfDescriptors(DESCRIPTORS_FOR_IMPORT) !== null;
+}
 
 const isCertain = (error: unknown): boolean => isShortage(error) || isShortOfDescriptors();
 

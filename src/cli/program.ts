@@ -56,6 +56,8 @@ const examplesHelp = (commands: readonly Command[]): string =>
  */
 function withMeantFlag(error: CommanderError, command: Command): Error {
   const [, given = ''] = /unknown option '([\w-]+)/.exec(error.message) ?? [];
+  if (given === '--shard' && command.parent === 'members')
+    return badOption(`${fullNameOf(command)} has no --shard: all shards have the same scribes, and follow each change`);
   const meant = MEANT.find(([flag, option]) => flag === given && option in command.options)?.[1] ?? '';
   const option = command.options[meant];
   if (option === undefined) return error;

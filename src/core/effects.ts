@@ -197,6 +197,8 @@ export interface ScribeOptions {
 
 export interface WorkerOptions {
   readonly heartbeatMillis: number;
+  /** The interval between heartbeats while the leader is idle (worker/heartbeat-pace.ts). Default: `heartbeatMillis`. */
+  readonly idleHeartbeatMillis?: number;
   readonly electionTimeoutMinMillis: number;
   readonly electionTimeoutMaxMillis: number;
   /**

@@ -51,3 +51,9 @@ export const FULL_SHARE = 3 / 4;
 
 /** The most workers in `Configuration.archiveWorkers`. */
 export const MAX_ARCHIVE_WORKERS = 32;
+
+/** The most shards that the named machines of a cluster can have together. Shard 0 does not count. */
+export const MAX_SHARDS = 64;
+
+/** The highest number of a shard. Numbers are never reused, so this bounds the shards that are ever created. */
+export const MAX_SHARD_NUMBER = 0xffff;

@@ -12,10 +12,12 @@
 import { assert } from './assert.ts';
 import { MAX_SCRIBES } from './limits.ts';
 import { membersOf, whyNotQuorums } from './quorum.ts';
+import { CHANGE_UNDER_WAY, isMachineChange, type MachineChange, machineFieldsOf, planMachines } from './shards.ts';
 import type {
   ArchiveSetting,
   ArchiveWorker,
   Configuration,
+  Plan,
   Quorums,
   ScribeId,
   ScribeMember,
@@ -27,7 +29,7 @@ import type {
 export type QuorumChoice = Quorums | 'majority';
 
 /** If the cluster uses fixed quorum sizes, `add` and `remove` must give new sizes for the new number of scribes. */
-export type MembershipChange =
+export type MembershipChange = (
   | { readonly kind: 'add'; readonly member: ScribeMember; readonly quorums?: QuorumChoice }
   /** Remove a scribe by name. If the scribe is still catching up, this cancels its addition. */
   | { readonly kind: 'remove'; readonly scribeId: ScribeId; readonly quorums?: QuorumChoice }
@@ -48,15 +50,14 @@ export type MembershipChange =
       readonly coldThrough?: number;
       /** @internal Like `coldThrough`, but the change only updates `Configuration.archiveWorkers`. */
       readonly workers?: readonly ArchiveWorker[];
-    };
+    }
+  | MachineChange
+) & {
+  /** @internal Set only by a leader that follows shard 0. See `Configuration.followedIndex`. */
+  readonly followedIndex?: number;
+};
 
-type VotersChange = Exclude<MembershipChange, { kind: 'archive' }>;
-
-export type Plan =
-  | { readonly kind: 'append'; readonly configuration: Configuration }
-  /** Nothing to append: the requested change is complete or already in progress. */
-  | { readonly kind: 'same' }
-  | { readonly kind: 'refused'; readonly reason: string };
+type VotersChange = Exclude<MembershipChange, { kind: 'archive' } | MachineChange>;
 
 /** True if no change of the voters is in progress. */
 export const isStable = (configuration: Configuration): boolean =>
@@ -96,7 +97,7 @@ export const keepsStore = ({ archive }: Configuration, wanted: ArchiveSetting | 
   archive !== undefined && archive.url === wanted?.url && archive.keyId === wanted.keyId;
 
 /** Returns the fields about the archive and about restores, which a change of the voters must preserve. */
-const carriedOver = ({
+const archiveFieldsOf = ({
   archive,
   coldThrough,
   archiveWorkers,
@@ -110,12 +111,22 @@ const carriedOver = ({
   ...(wasRestored && { wasRestored }),
 });
 
-/** The configuration as if the cluster had never had an archive. */
-export const withoutArchive = ({ scribes, quorums, outgoing, target }: Configuration): Configuration => ({
-  ...voters(scribes, quorums),
-  ...(outgoing && { outgoing }),
-  ...(target && { target }),
+/** Returns all fields that are not about the voters. */
+const carriedOver = (configuration: Configuration): Partial<Configuration> => ({
+  ...archiveFieldsOf(configuration),
+  ...machineFieldsOf(configuration),
 });
+
+/** The configuration as if the cluster had never had an archive. */
+export function withoutArchive(configuration: Configuration): Configuration {
+  const { scribes, quorums, outgoing, target } = configuration;
+  return {
+    ...voters(scribes, quorums),
+    ...(outgoing && { outgoing }),
+    ...(target && { target }),
+    ...machineFieldsOf(configuration),
+  };
+}
 
 const refused = (reason: string): Plan => ({ kind: 'refused', reason });
 
@@ -148,25 +159,27 @@ const moved = (configuration: Configuration, change: MembershipChange): Configur
 
 /** Plans the first log entry of a membership change. Append it only after the current configuration is committed. */
 export function planChange(configuration: Configuration, change: MembershipChange): Plan {
+  if (isMachineChange(change)) return planMachines(configuration, change);
   if (change.kind === 'archive' && change.workers !== undefined)
     return planWorkers(configuration, change.archive, change.workers);
-  if (change.kind === 'archive')
-    return change.coldThrough === undefined
-      ? planArchive(configuration, change.archive)
-      : planEviction(configuration, change.archive, change.coldThrough);
-  const plan = planVoters(configuration, change);
-  return plan.kind === 'append'
-    ? { ...plan, configuration: { ...plan.configuration, ...carriedOver(configuration) } }
-    : plan;
+  if (change.kind === 'archive' && change.coldThrough !== undefined)
+    return planEviction(configuration, change.archive, change.coldThrough);
+  const plan =
+    change.kind === 'archive' ? planArchive(configuration, change.archive) : planVoters(configuration, change);
+  if (plan.kind !== 'append') return plan;
+  const { followedIndex } = change;
+  const followed = followedIndex !== undefined && { followedIndex };
+  const kept = change.kind !== 'archive' && carriedOver(configuration);
+  return { ...plan, configuration: { ...plan.configuration, ...kept, ...followed } };
 }
 
 /** Plans a change of the archive. The archive does not affect votes, so no joint configuration is needed. */
 function planArchive(configuration: Configuration, archive: ArchiveSetting | null): Plan {
-  if (!isStable(configuration)) return refused('another change of the members is under way');
+  if (!isStable(configuration)) return refused(CHANGE_UNDER_WAY);
   if (archivesTo(configuration, archive)) return { kind: 'same' };
-  const now = voters(configuration.scribes, configuration.quorums);
+  const now = { ...voters(configuration.scribes, configuration.quorums), ...machineFieldsOf(configuration) };
   if (archive === null) return { kind: 'append', configuration: { ...now, hadArchive: true } };
-  const { archiveWorkers, ...kept } = keepsStore(configuration, archive) ? carriedOver(configuration) : {};
+  const { archiveWorkers, ...kept } = keepsStore(configuration, archive) ? archiveFieldsOf(configuration) : {};
   // Turning tiering off is the operator's way to forget workers that have left for good.
   const forgets = configuration.archive?.tiering === true && !archive.tiering;
   const workers = archiveWorkers !== undefined && !forgets && { archiveWorkers };
@@ -201,13 +214,13 @@ function planEviction(configuration: Configuration, archive: ArchiveSetting | nu
 }
 
 /**
- * True if `change` only sets a scribe's address, the cold mark or the archive's workers. Such a change needs just one
- * log entry, and is allowed even while the voters are changing.
+ * True if `change` only sets a scribe's address, the cold mark, the archive's workers or the named machines. Such a
+ * change needs just one log entry, and does not disturb a change of the voters that is in progress.
  */
 export const isSingleEntryChange = (configuration: Configuration, change: MembershipChange): boolean =>
   change.kind === 'archive'
     ? (change.coldThrough ?? change.workers) !== undefined
-    : moved(configuration, change) !== null;
+    : isMachineChange(change) || moved(configuration, change) !== null;
 
 function planVoters(configuration: Configuration, change: VotersChange): Plan {
   const elsewhere = moved(configuration, change);
@@ -224,7 +237,7 @@ function planVoters(configuration: Configuration, change: VotersChange): Plan {
       : refused('the quorums cannot be changed while removing a scribe that is still joining; make two changes');
   }
   if (outgoing !== undefined || target !== undefined) {
-    return isGoal(target ?? now) ? { kind: 'same' } : refused('another change of the members is under way');
+    return isGoal(target ?? now) ? { kind: 'same' } : refused(CHANGE_UNDER_WAY);
   }
   if (isDone(now, change)) return { kind: 'same' };
   if (typeof goal === 'string') return refused(goal);

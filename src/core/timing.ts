@@ -26,6 +26,11 @@ export const HEARTBEAT_BOUNDS: Bounds = { min: 10, max: MAX_LEADER_TIMEOUT_MILLI
  */
 const HEARTBEATS = 5;
 const MIN_HEARTBEATS = 3;
+/**
+ * The interval between the heartbeats of an idle shard. A longer interval would save little, because a link that has
+ * been silent for half a second may begin to send pings.
+ */
+const IDLE_HEARTBEAT_MILLIS = 480;
 
 /**
  * The longest lease that any scribe can grant. A restarted scribe waits this long before it votes, so that any lease
@@ -85,6 +90,15 @@ export function workerTiming(settings: WorkerTiming): WorkerOptions {
     hearingMillis,
     leaseMillis,
   };
+}
+
+/**
+ * Like `workerTiming`, for a shard of a named machine. A node may have many such shards, so their heartbeats slow down
+ * while they are idle, unless the user has chosen an interval.
+ */
+export function shardTiming(settings: WorkerTiming): WorkerOptions {
+  const options = workerTiming(settings);
+  return settings.heartbeatMillis === undefined ? { ...options, idleHeartbeatMillis: IDLE_HEARTBEAT_MILLIS } : options;
 }
 
 const electionTimeout = (millis = ELECTION_TIMEOUT_MILLIS): number =>

@@ -51,7 +51,7 @@ export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpg
 
 /**
  * Bulk batches carry content that only scribes need, and that ends up in a data blob. The content is either a part of
- * the out-of-line value of a later command, or a `plan`: instructions for assembling a data blob.
+ * the out-of-line value of a later command, or a `plan`, which only earlier builds wrote and which has no effect.
  */
 export type BulkKind = 'outOfLineValue' | 'plan';
 
@@ -142,14 +142,16 @@ export const isNamingCommand = ({ from }: CodeUpgrade): boolean => from.hash ===
 /**
  * How much memory a state machine's state uses. The fields describe whichever of two limits is closer to being reached:
  * - The limit of the JavaScript heap.
- * - The limit of the container. It must also cover the rest of the process, and the copy of the state that a snapshot
- *   requires.
+ * - The limit of the container. It must also cover the rest of the process, and a copy of the state if each snapshot
+ *   requires one. The copies for a deploy are not counted.
  */
 export interface MemoryUse {
   /** The fraction of `limitBytes` that is needed. The state machine dies shortly before this reaches 1. */
   readonly share: number;
   /** The memory limit, in bytes. */
   readonly limitBytes: number;
+  /** True if the limit is the quota of a shard (`memoryBytes`). Absent if it is the limit of the heap or the process. */
+  readonly isQuota?: true;
 }
 
 /** A hash of the whole state of a state machine after the log entry `index`. */
@@ -256,6 +258,32 @@ export interface Configuration extends Voters {
    * read the `RestoreMark` in the log. The flag is not needed once `archive` is set, which also keeps them out.
    */
   readonly wasRestored?: true;
+  /** The named machines, in the order of their creation. Only shard 0 lists them. Absent if there is none. */
+  readonly machines?: readonly NamedMachine[];
+  /**
+   * The number that the next new shard gets. Absent until the first named machine is created. From then on, all servers
+   * need protocol version 20 or later, even after all named machines are deleted.
+   */
+  readonly nextShard?: number;
+  /**
+   * In any shard but shard 0: the entry of shard 0's log whose voters the last change of the members has followed.
+   * Absent until the first such change.
+   */
+  readonly followedIndex?: Index;
+}
+
+/** A state machine beside the cluster's first one. Each of its shards has its own log and its own leader. */
+export interface NamedMachine {
+  /** A letter, followed by up to 63 letters, digits, `_` and `-`. */
+  readonly name: string;
+  /** The number of the machine's first shard, from 1. Its other shards have the numbers that follow. */
+  readonly firstShard: number;
+  /** How many shards the machine has, from 1 to 64. This never changes. */
+  readonly shards: number;
+  /** The voters of shard 0 when the machine was created. The log of each shard begins with this configuration. */
+  readonly firstVoters: Voters;
+  /** How many bytes of disk each shard may use on each scribe. Absent for the default quota. */
+  readonly quotaBytes?: number;
 }
 
 /** A worker that a leader has met while the cluster had its present archive. */
@@ -282,6 +310,13 @@ export interface ArchiveSetting {
    */
   readonly tiering?: boolean;
 }
+
+/** What a leader must do for a requested change of the configuration. */
+export type Plan =
+  | { readonly kind: 'append'; readonly configuration: Configuration }
+  /** Nothing to append: the requested change is complete or already in progress. */
+  | { readonly kind: 'same' }
+  | { readonly kind: 'refused'; readonly reason: string };
 
 /** A configuration with its place in the log. */
 export interface LoggedConfiguration {

@@ -14,7 +14,7 @@ import { hostname } from 'node:os';
 import { shown } from '../base/alarms/alarms.ts';
 import { LOST_QUORUM } from '../base/alarms/kinds.ts';
 import { periodicJob } from '../base/alarms/periodic-job.ts';
-import { nextChange } from '../base/changes.ts';
+import { untilHolds } from '../base/changes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { PeriodicTask } from '../base/periodic-task.ts';
@@ -45,6 +45,7 @@ import { checkReachable, type OptionNames, ownPeer, peerAt, peersAt } from '../o
 import { ReplacedHosts } from '../ops/bootstrap/replaced-hosts.ts';
 import { form, type LocalVolume, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
+import type { ServedMachines } from './machines/served-machines.ts';
 
 /** The default port of a worker that runs without a scribe and was given no address. */
 const WORKER_PORT = 7120;
@@ -54,7 +55,6 @@ const CHECK_MILLIS = 5000;
 const LISTS_MILLIS = 500;
 /** How often the DNS name of the peers is resolved, and how often a scribe without a leader looks for lost disks. */
 const LOOK_MILLIS = 2000;
-const POLL_MILLIS = { min: 10, max: 250 };
 /** The id of a scribe that was given neither an address nor peers. Such a scribe listens on a free loopback port. */
 const FIRST = 'first';
 
@@ -72,6 +72,7 @@ interface Place {
 interface ScribePlace extends Place {
   readonly identity?: Partial<JournalIdentity>;
   readonly contacts?: () => readonly string[];
+  readonly hasWorker?: boolean;
 }
 
 export interface WorkerPlace extends Place {
@@ -98,6 +99,8 @@ export interface WorkerRole {
    * start anyway, list the id of that earlier cluster here.
    */
   readonly startEmptyBeside: readonly string[];
+  /** The named machines that the process serves too. They are started after the worker of shard 0, and stopped with it. */
+  readonly machines?: ServedMachines | undefined;
   start(place: WorkerPlace): Promise<WorkerNode>;
 }
 
@@ -119,6 +122,11 @@ export interface Plan {
   /** The names by which error messages refer to the options. */
   readonly names: OptionNames;
   readonly log: Logger;
+  /**
+   * Runs the step of the start that takes the port and the directory, and may repeat it while another process holds
+   * them. Without this function, such a start fails at once.
+   */
+  readonly whenFree?: (step: () => Promise<void>, signal: AbortSignal) => Promise<void>;
 }
 
 /**
@@ -276,6 +284,20 @@ export class Servers {
    * while its scribe is no voter, or while its lost disk or a replaced host still counts.
    */
   whyNotReady(): string | null {
+    return this.#whyServersNotReady() ?? this.machines?.whyNotReady() ?? null;
+  }
+
+  /** The named machines that this process serves; undefined if there are none. */
+  get machines(): ServedMachines | undefined {
+    return this.#plan.worker?.machines;
+  }
+
+  /** Set if the node will never be ready, because the cluster contradicts its options. */
+  get refusal(): Error | null {
+    return this.machines?.refusal ?? null;
+  }
+
+  #whyServersNotReady(): string | null {
     if (this.#stopping !== null) return 'the node was stopped';
     const status = this.scribe?.status();
     const joining = status?.state === 'ok' && status.leader !== null ? null : this.#joiner.why;
@@ -285,10 +307,13 @@ export class Servers {
     if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
     if (this.hasScribe && status === undefined) return this.#peering.waiter.why ?? 'its scribe is starting again';
     const ofScribe = joining ?? status?.notReady ?? null;
-    const ofWorker = this.worker?.whyNotReady() ?? null;
+    const ofWorker = this.worker && (this.worker.whyNotReady() ?? this.whyCallsWait(this.worker));
     if (ofWorker === null) return ofScribe ?? this.#replacedHosts?.whyNotReady(this.worker) ?? null;
     return ofScribe === null || ofScribe === NO_LEADER_HEARD ? ofWorker : `${ofScribe}; the worker says: ${ofWorker}`;
   }
+
+  /** Returns why the application's calls must still wait although the worker is ready. The node is then not ready. */
+  whyCallsWait: (worker: WorkerNode) => string | null = () => null;
 
   /** True if this node has the role of a scribe, even if the scribe has not started yet. */
   get hasScribe(): boolean {
@@ -300,18 +325,9 @@ export class Servers {
     return this.#peering.securityOf({ clusterId, role: 'admin', id: 'node' });
   }
 
-  /**
-   * Resolves with true once `holds` returns true, or with false if the servers stop or fail. The condition is checked
-   * whenever the servers announce a change, and also by polling at growing intervals. Polling is needed because a
-   * server does not announce that it has caught up with the log. Such an announcement would slow down every append.
-   */
-  async until(holds: () => boolean): Promise<boolean> {
-    let millis = POLL_MILLIS.min;
-    while (!this.#hasFailed && this.#stopping === null) {
-      if (holds()) return true;
-      millis = (await nextChange(millis)) ? POLL_MILLIS.min : Math.min(POLL_MILLIS.max, 2 * millis);
-    }
-    return false;
+  /** Resolves with true once `holds` returns true, or with false if the servers stop or fail. */
+  until(holds: () => boolean): Promise<boolean> {
+    return untilHolds(holds, () => this.#hasFailed || this.#stopping !== null);
   }
 
   /** Aborts a start in progress, lets the worker transfer leadership, and frees the port and the directory. */
@@ -321,12 +337,15 @@ export class Servers {
   }
 
   async #stop(): Promise<void> {
+    if (this.#hasFailed) this.scribe?.omitGoodbye();
     this.#controller.abort(new ScriptoriumError('CLOSED', 'the node was stopped'));
     await this.started.catch(() => {});
     await this.#joining;
     for (const watch of [...this.#watches, ...this.#scribeWatches]) watch.stop();
     const errors: unknown[] = [];
-    for (const server of [this.worker, this.scribe]) await server?.stop().catch((error) => errors.push(error));
+    // The workers of all shards stop side by side, because each may take long for its last snapshot.
+    for (const servers of [[this.worker, this.machines], [this.scribe]])
+      await Promise.all(servers.map((server) => server?.stop().catch((error) => errors.push(error))));
     this.#plan.secret?.close();
     this.#peering.certificates?.close();
     const closed = this.#port?.close();
@@ -365,7 +384,7 @@ export class Servers {
       await name.refresh();
       if (name.addresses.join() === before || this.#stopping !== null) return;
       this.#plan.log.info({ name: name.name, addresses: name.addresses }, 'the name of the peers has new addresses');
-      if (this.#scribes.length > 0) this.worker?.setScribeAddresses(this.#scribes);
+      this.#tellScribeAddresses();
     };
     await refresh();
     this.#watches.push(new PeriodicTask(LOOK_MILLIS, refresh, this.#fail));
@@ -389,12 +408,19 @@ export class Servers {
     return own;
   }
 
+  #tellScribeAddresses(): void {
+    if (this.#scribes.length === 0) return;
+    this.worker?.setScribeAddresses(this.#scribes);
+    this.machines?.setScribeAddresses(this.#scribes);
+  }
+
   async #start(given: Peer | undefined): Promise<void> {
-    const { scribe, worker } = this.#plan;
+    const { scribe, worker, whenFree = (step) => step() } = this.#plan;
     const { name } = this.#peering;
     const own = name === null ? given : await this.#follow(name, given);
-    if (scribe !== null) await this.#despiteShortage(() => this.#startScribe(scribe, own));
-    if (worker !== null) await this.#despiteShortage(() => this.#startWorker(worker));
+    const run = (step: () => Promise<void>) => whenFree(() => this.#despiteShortage(step), this.#controller.signal);
+    if (scribe !== null) await run(() => this.#startScribe(scribe, own));
+    if (worker !== null) await run(() => this.#startWorker(worker));
     this.#proceed();
     this.#hasStarted = true;
   }
@@ -453,6 +479,7 @@ export class Servers {
     const scribe = await role.start({
       ...listen,
       ...this.#listing,
+      ...(this.#plan.worker !== null && { hasWorker: true }),
       advertise: own.address,
       tls,
       identity: { storageUuid },
@@ -507,7 +534,7 @@ export class Servers {
     }
   }
 
-  async #startWorker({ id: given, archive, startEmptyBeside, start }: WorkerRole): Promise<void> {
+  async #startWorker({ id: given, archive, startEmptyBeside, machines, start }: WorkerRole): Promise<void> {
     const peering = this.#peering;
     const id = given ?? peering.certificates?.nameOf('worker')?.id ?? this.scribe?.status().scribeId ?? newWorkerId();
     if (this.scribe === null) {
@@ -534,6 +561,7 @@ export class Servers {
     );
     this.#proceed();
     const scribes = this.#scribes;
+    if (machines !== undefined) this.#port ??= await openSharedPort(listen, 'worker');
     const worker = await start({
       ...listen,
       ...this.#listing,
@@ -547,8 +575,10 @@ export class Servers {
     this.worker = worker;
     this.security = tls;
     void worker.failed.then(this.#fail);
+    const place = { ...listen, advertise: this.address, workerId: id, clusterId, scribes };
+    machines?.start({ worker, port: this.#port!, place });
     if (!peering.hasOthers) return;
-    if (peering.name !== null && this.#scribes.length > 0) worker.setScribeAddresses(this.#scribes); // DNS may be newer
+    if (peering.name !== null) this.#tellScribeAddresses(); // DNS may be newer
     const failure = 'the worker cannot ask its peers which cluster they belong to';
     const watch = periodicJob(worker.alarms, failure, CHECK_MILLIS, async () => {
       const error = await whyLeftBehind(peering, worker, this.#listed.length);

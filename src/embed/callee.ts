@@ -1,81 +1,92 @@
 /**
- * Executes the application's calls in the node's thread, and sends exactly one answer to each. The other end is
- * channel/caller.ts. Calls that arrive before the worker has started wait here, in order, until their deadline.
+ * Executes the application's calls in the node's thread or a shard's, and sends exactly one answer to each. The other
+ * end is channel/caller.ts. Calls that arrive before the worker has started wait here, in order, until their deadline.
  */
 import type { MessagePort } from 'node:worker_threads';
 import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
-import { type Call, Calls } from '../node/client/calls.ts';
+import { type Call, Calls, type Recipient } from '../node/client/calls.ts';
 import { EncodedCommands } from '../node/client/encoded-commands.ts';
 import type { CallOptions, ProposeOptions } from '../node/client/log-service.ts';
+import type { Proposed } from '../node/client/results.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
 import { encodeError } from './channel/errors.ts';
 import {
+  type ChannelMemory,
   EVEN_IF_FULL,
   type Frame,
+  FrameReader,
   FrameWriter,
   type Item,
+  isFrame,
   MAY_ABORT,
-  MIN_REUSED_BYTES,
   READS,
   type Received,
-  readFrame,
 } from './channel/frames.ts';
-import type { Answer, FromThread, Request } from './channel/messages.ts';
+import type { Answer, Request, ToThread } from './channel/messages.ts';
 import { queriesIn } from './channel/shared-reads.ts';
-import { REQUESTS, type RequestContext, type Requests } from './requests.ts';
-import type { Servers } from './servers.ts';
+import type { CallTarget, WorkerContext } from './worker-requests.ts';
 
-export class Callee {
+type RequestTable<Target extends CallTarget> = Readonly<
+  Record<string, (context: WorkerContext<Target>, input: never) => unknown>
+>;
+
+export class Callee<Target extends CallTarget = CallTarget> {
   readonly #port: MessagePort;
-  readonly #servers: Servers;
-  readonly #log: Logger;
+  readonly #servers: Target;
+  readonly #requests: RequestTable<Target>;
   readonly #hasWorker: boolean;
   readonly #frames: FrameWriter;
+  readonly #arriving: FrameReader;
   readonly #aborts = new Map<number, AbortController>();
   /** Enforces the deadlines of calls that wait for the node to become ready. */
   readonly #calls = new Calls();
   /** The calls that wait for the worker to start. Each resolves with the milliseconds left until its deadline. */
   readonly #early = new Set<Call<number>>();
 
-  constructor(port: MessagePort, servers: Servers, log: Logger, hasWorker: boolean) {
+  constructor(
+    port: MessagePort,
+    memory: ChannelMemory,
+    servers: Target,
+    requests: RequestTable<Target>,
+    hasWorker: boolean,
+  ) {
     this.#port = port;
     this.#servers = servers;
-    this.#log = log;
+    this.#requests = requests;
     this.#hasWorker = hasWorker;
-    this.#frames = new FrameWriter(port);
+    this.#frames = new FrameWriter(port, memory, 'answers');
+    this.#arriving = new FrameReader(memory, 'calls');
     const begin = (): void => {
       for (const call of this.#early) call.resolve(call.remainingMillis);
     };
     servers.started.then(begin, () => {}); // a failure to start is reported through `servers.failed`
   }
 
-  /**
-   * Starts the calls in a frame from the application's thread. A frame is one message that holds many calls
-   * (channel/frames.ts). If the frame is large, its buffer is sent back for reuse once all its write calls have ended.
-   */
+  /** Handles a message from the application's thread. The owner of this object must handle `stop` itself. */
+  readonly receive = (message: Frame | ToThread): void => {
+    if (isFrame(message)) this.receiveFrame(message);
+    else if (message.kind === 'request') void this.request(message);
+    else if (message.kind === 'abort') this.abort(message.id);
+  };
+
+  /** Starts the calls in a frame, which is one message from the application's thread (channel/frames.ts). */
   receiveFrame(frame: Frame): void {
-    const writes: Promise<void>[] = [];
-    readFrame(frame, (item) => (item.flags & READS ? this.#read(item) : writes.push(this.#write(item))));
-    if (typeof frame === 'string' || frame.length < MIN_REUSED_BYTES) return;
-    void Promise.all(writes).then(() => {
-      this.#frames.flush();
-      this.#port.postMessage({ kind: 'spare', memory: frame.buffer } satisfies FromThread, [frame.buffer]);
-    });
+    this.#arriving.read(frame, this.#start);
   }
+
+  readonly #start = (item: Received): void => (item.flags & READS ? this.#read(item) : this.#write(item));
 
   async request({ id, name, input, deadlineMillis }: Request): Promise<void> {
     const options = { deadlineMillis, signal: this.#signalOf(id) };
-    const context: RequestContext = {
+    const context: WorkerContext<Target> = {
       servers: this.#servers,
-      log: this.#log,
       signal: options.signal,
       withWorker: (use) => this.#withWorker(options, use),
       ready: () => this.#ready(options),
     };
     try {
-      this.#post({ kind: 'result', id, result: await REQUESTS[name as keyof Requests](context, input as never) });
+      this.#post({ kind: 'result', id, result: await this.#requests[name]!(context, input as never) });
     } catch (error) {
       this.#fail(id, error);
     }
@@ -90,25 +101,31 @@ export class Callee {
   }
 
   /**
-   * Proposes the commands of one call. The frame's buffer must not be reused until this resolves, because retries read
-   * the commands from that buffer.
+   * Proposes the commands of one call. They stay in the shared memory, where a retry reads them again. The answer tells the
+   * application's thread that it may reuse that memory, so it is sent only when the call has ended.
    */
-  #write(item: Received): Promise<void> {
+  #write(item: Received): void {
     const { id, flags, count } = item;
     const commands = new EncodedCommands(item.bytes, count);
-    return this.#withWorker(this.#optionsOf(item), (worker, left) => worker.proposeFor(commands, left)).then(
-      ({ firstIndex, results }) => {
+    const options = this.#optionsOf(item);
+    const recipient: Recipient<Proposed> = {
+      resolve: ({ firstIndex, results }) => {
         this.#aborts.delete(id);
         this.#answer({ id, flags, count, value: firstIndex, bytes: results });
       },
-      (error: unknown) => this.#fail(id, error),
-    );
+      reject: (error) => this.#fail(id, error),
+    };
+    const worker = this.#availableWorker;
+    if (worker !== null) worker.proposeFor(commands, options, recipient);
+    else
+      this.#withWorker(options, async (started, left) => started.proposeFor(commands, left, recipient)).catch(
+        recipient.reject,
+      );
   }
 
   #read(item: Received): void {
     const { id, flags, count } = item;
-    // Copy the queries out of the frame, whose buffer is reused. The worker may keep a query for minutes, even after
-    // the call has ended.
+    // Copy the queries out of the frame. The worker may keep a query for minutes, and would keep the whole frame with it.
     const queries = queriesIn(Buffer.from(item.bytes));
     const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
     const refuse = (position: number, error: unknown): void =>
@@ -124,12 +141,17 @@ export class Callee {
     return { deadlineMillis: value, signal, evenIfFull: (flags & EVEN_IF_FULL) !== 0 } as ProposeOptions;
   }
 
+  /** The worker, if it has started and no earlier call still waits for it. */
+  get #availableWorker(): WorkerNode | null {
+    return this.#early.size === 0 ? this.#servers.worker : null;
+  }
+
   #withWorker<Result>(
     options: ProposeOptions,
     use: (worker: WorkerNode, options: ProposeOptions) => Promise<Result>,
   ): Promise<Result> {
-    const { worker } = this.#servers;
-    if (worker !== null && this.#early.size === 0) return use(worker, options);
+    const worker = this.#availableWorker;
+    if (worker !== null) return use(worker, options);
     if (!this.#hasWorker) {
       const message = 'this node is only a scribe; give it the role `worker`, or call the cluster through a `Client`';
       return Promise.reject(new ScriptoriumError('BAD_OPTION', message));
@@ -144,8 +166,10 @@ export class Callee {
     const servers = this.#servers;
     const caughtUp = (within: CallOptions): Promise<number> =>
       this.#wait<number>(within, async (call) => {
-        if (await servers.until(() => call.settled || servers.whyNotReady() === null))
-          call.resolve(call.remainingMillis);
+        if (!(await servers.until(() => call.settled || servers.refusal != null || servers.whyNotReady() === null)))
+          return;
+        if (servers.refusal == null) call.resolve(call.remainingMillis);
+        else call.reject(servers.refusal);
       });
     const deadlineMillis = await caughtUp(options);
     const end = systemClock.now() + deadlineMillis;

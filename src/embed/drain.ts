@@ -4,6 +4,7 @@
  * node's thread. From then on, calls are refused.
  */
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
+import { CloseHooks } from '../node/client/close-hooks.ts';
 import type { Caller } from './channel/caller.ts';
 
 /**
@@ -19,14 +20,19 @@ interface Loop {
 }
 
 export class Drain {
-  readonly #caller: Caller;
+  /** The last calls before the `Caller` closes. With them, consumers give back what the drain leaves unfinished. */
+  readonly closeHooks = new CloseHooks();
+  /** The time that the drain may take; undefined until it has begun. */
+  millis: number | undefined;
+  /** The callers of the node and of all its shards. */
+  readonly callers: Caller[];
   readonly #report: (error: unknown) => void;
   readonly #loops = new Set<Loop>();
 
   /** `report` is called with any error that a loop's `end` function throws. */
   constructor(caller: Caller, report: (error: unknown) => void) {
     this.#report = report;
-    this.#caller = caller;
+    this.callers = [caller];
   }
 
   /**
@@ -47,12 +53,14 @@ export class Drain {
 
   /** Waits at most `millis` for loops and calls, and then closes the `Caller`. Resolves with false on a timeout. */
   async run(millis: number): Promise<boolean> {
+    this.millis = millis;
     let cancel = (): void => {};
     const timeUp = new Promise<boolean>((resolve) => {
       cancel = setStallAwareTimeout(systemClock, millis, () => resolve(false));
     });
     const isDrained = await Promise.race([this.#drain().then(() => true), timeUp]);
     cancel();
+    await this.closeHooks.run();
     this.#close();
     return isDrained;
   }
@@ -62,15 +70,20 @@ export class Drain {
     for (let round = 0; round < MAX_ROUNDS; round++) {
       // Let the current tick end, because batched calls are sent only then.
       await new Promise<void>((resolve) => systemClock.soon(resolve));
-      await Promise.all([this.#endLoops(), this.#caller.settled()]);
+      await Promise.all([this.#endLoops(), this.#settled()]);
     }
+    await this.closeHooks.run();
     this.#close();
-    await this.#caller.settled();
+    await this.#settled();
   }
 
   #close(): void {
     void this.#endLoops();
-    this.#caller.close('the node was stopped');
+    for (const caller of this.callers) caller.close('the node was stopped');
+  }
+
+  #settled(): Promise<unknown> {
+    return Promise.all(this.callers.map((caller) => caller.settled()));
   }
 
   async #endLoops(): Promise<void> {

@@ -1,24 +1,53 @@
 /** Turns the option `machine` of `startNode` into plain data, from which the node's thread can load the machine. */
 
 import { NAMED_LOGS } from '../apps/logs/module.ts';
+import { markedVersion } from '../apps/typed/format/seal.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { encodeSettings } from '../base/machine-settings.ts';
 import { lazily, retry } from '../base/shortage.ts';
 import type { Bundle } from '../node/machine/code.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
+import type { PoolOptions } from '../node/machine/thread-pool.ts';
 
 const importRelease = lazily(() => import('../apps/typed/release/release.ts'));
 
 /** A state machine's options and its code. If `bundle` is absent, the worker loads or bundles the module itself. */
 export type MachineSource = MachineOptions & { readonly bundle?: Bundle };
 
+/** A `MachineSource` that can be sent to another thread. `module` is a string, because a URL cannot be cloned. */
+export type PortableSource = Omit<MachineSource, 'module'> & { readonly module: string };
+
+export const portable = (source: MachineSource): PortableSource => ({ ...source, module: source.module.href });
+
+/** Returns the hash of the code if it is a typed state machine. */
+export const typedCodeOf = ({ bundle }: Pick<MachineSource, 'bundle'>): string | undefined =>
+  bundle !== undefined && markedVersion(bundle.text) > 0 ? bundle.hash : undefined;
+
+/** What a node can know of its state machine without bundling it. This only decides what is loaded in advance. */
+export interface ExpectedMachine extends Pick<PoolOptions, 'resourceLimits'> {
+  readonly isTyped: boolean;
+}
+
+function optionsOf(machine: unknown): MachineOptions {
+  const hasOptions = typeof machine === 'object' && machine !== null && 'module' in machine;
+  return (hasOptions ? machine : { module: machine }) as MachineOptions;
+}
+
+export function expectedOf(machine: unknown): ExpectedMachine {
+  const { module, resourceLimits } = optionsOf(machine);
+  const { text } = Object(module) as Partial<Bundle>; // a built machine has its text
+  return {
+    resourceLimits,
+    isTyped: typeof module === 'function' || (typeof text === 'string' && markedVersion(text) > 0),
+  };
+}
+
 /**
  * Bundles the state machine, and checks that neither its code nor its settings contain one of the `secrets`. Rejects
  * with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function sourceOf(machine: unknown, secrets?: unknown, settings?: unknown): Promise<MachineSource> {
-  const hasOptions = typeof machine === 'object' && machine !== null && 'module' in machine;
-  const options = (hasOptions ? machine : { module: machine }) as MachineOptions;
+  const options = optionsOf(machine);
   if (options.settings !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',

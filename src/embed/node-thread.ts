@@ -2,6 +2,7 @@
  * The application's handle on the node's thread, which runs thread.ts. `NodeThread` starts and stops that thread, and
  * dispatches the messages that come from it.
  */
+import cluster from 'node:cluster';
 import {
   MessageChannel,
   type MessagePort,
@@ -12,46 +13,62 @@ import {
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
+import { threadOptions } from '../base/thread-options.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
 import { Caller } from './channel/caller.ts';
 import { decodeError } from './channel/errors.ts';
-import { type Frame, isFrame } from './channel/frames.ts';
+import { type ChannelMemory, createChannelMemory, type Frame, isFrame } from './channel/frames.ts';
 import type { FromThread, ToThread } from './channel/messages.ts';
 import { writeOutput } from './channel/output.ts';
 import type { View } from './channel/view.ts';
-import type { MachineSource } from './machine-source.ts';
+import {
+  type ExpectedMachine,
+  type MachineSource,
+  type PortableSource,
+  portable,
+  typedCodeOf,
+} from './machine-source.ts';
+import type { ServedMachine, ShardNews } from './machines/messages.ts';
 import type { Requests } from './requests.ts';
 import type { NodeSettings } from './servers.ts';
 
 /** The `workerData` of the node's thread. */
 export interface ThreadData {
   readonly port: MessagePort;
+  readonly memory: ChannelMemory;
   /** A shared counter of the bytes of log output that the application's thread has yet to write (channel/output.ts). */
   readonly unread: Int32Array;
   readonly settings: Omit<NodeSettings, 'machine'>;
-  /** The state machine, or null if there is none. `module` is a string, because a URL cannot be cloned. */
-  readonly source: (Omit<MachineSource, 'module'> & { readonly module: string }) | null;
+  /** Whether this process is a worker of `node:cluster`. Only the main thread can tell. */
+  readonly isClusterWorker: boolean;
+  /** What is known of the state machine before it is bundled. Null if the node has none. */
+  readonly expected: ExpectedMachine | null;
 }
 
-/** The requests that change the cluster. Once such a request is sent, a missed deadline leaves its outcome unknown. */
-const WRITING_REQUESTS: readonly (keyof Requests)[] = ['proposeOutOfLine', 'removeMember', 'leave'];
+/** The first message to the node's thread, unless the state machine cannot be bundled. */
+export interface Beginning {
+  readonly kind: 'begin';
+  /** The state machine of shard 0, or null if there is none. */
+  readonly source: PortableSource | null;
+  readonly machines: readonly ServedMachine[];
+}
 
 interface Observer {
-  /** Called when the leader, the members or the alarms have changed. */
+  /** Called when the leader, the members, the alarms or the code have changed. */
   viewed(view: View): void;
+  /** Called with news of a shard of a named machine. */
+  heard(news: ShardNews): void;
   /** Called at most once, when the node has failed. The thread then exits by itself. */
   failed(error: Error): void;
 }
 
-/**
- * The Node.js flags that the node's thread inherits from the application. Other flags could break the thread: with
- * `--input-type` no file loads, `--inspect-brk` would pause the thread, and the modules of `--import` and `--require`
- * would run again, even in the state machine's thread.
- */
-const INHERITED_FLAGS =
-  /^--(preserve-symlinks|enable-source-maps|no-warnings|dns-result-order=|experimental-sqlite|(cpu|heap)-prof($|.*=))/;
 /** The thread is terminated if it takes longer than this to stop. Leaves time for a final snapshot of up to 25 s. */
 const STOP_MILLIS = 40_000;
+/**
+ * The size of V8's young generation in the node's thread. The thread handles whole batches, and so creates few objects.
+ * With Node's default of 48 MiB, a snapshot would still make V8 grow the young generation, by over 20 MiB.
+ */
+const YOUNG_GENERATION_MEBIBYTES = 12;
 
 export class NodeThread {
   readonly caller: Caller;
@@ -63,6 +80,11 @@ export class NodeThread {
   /** The node's `host:port`. Empty until the node has started. */
   address = '';
   observer: Observer | null = null;
+  /** The hash of the node's own code, if that is a typed state machine. It is known after `begin`. */
+  typedCode: string | undefined;
+  readonly hasWorker: boolean;
+  /** Whether the node's worker of shard 0 has a state machine. */
+  readonly hasMachine: boolean;
   readonly #worker: Worker;
   readonly #port: MessagePort;
   readonly #log: Logger;
@@ -72,16 +94,22 @@ export class NodeThread {
   #isStopping = false;
   #failure: Error | null = null;
 
-  constructor(settings: ThreadData['settings'], source: MachineSource | null, log: Logger) {
+  /** Starts the thread, which loads its modules and then waits for `begin` or `stop`. */
+  constructor(settings: ThreadData['settings'], expected: ExpectedMachine | null, log: Logger) {
     const { port1, port2: port } = new MessageChannel();
     this.#port = port1;
     this.#log = log;
-    this.caller = new Caller(port1);
+    this.hasWorker = !Array.isArray(settings.roles) || settings.roles.includes('worker');
+    this.hasMachine = this.hasWorker && expected !== null;
+    const memory = createChannelMemory();
+    this.caller = new Caller(memory.commands).connect(port1, memory);
     this.#worker = spawn({
       port,
+      memory,
       unread: this.#unread,
       settings,
-      source: source && { ...source, module: source.module.href },
+      isClusterWorker: cluster.isWorker,
+      expected: this.hasWorker ? expected : null,
     });
     port1.on('message', this.#receive);
     let thrown: unknown;
@@ -93,6 +121,14 @@ export class NodeThread {
       this.#onStarted = resolve;
       void this.#exited.then(() => reject(this.#failure));
     });
+    this.started.catch(() => {}); // the thread may die before its owner waits for the start
+  }
+
+  /** Lets the thread start the node. Throws BAD_OPTION if the options of the state machine are not plain data. */
+  begin(source: MachineSource | null, machines: readonly ServedMachine[]): void {
+    this.typedCode = this.hasWorker && source !== null ? typedCodeOf(source) : undefined;
+    const message: Beginning = { kind: 'begin', source: source && portable(source), machines };
+    cloning(() => this.#port.postMessage(message));
   }
 
   /** Runs the function `name` of `REQUESTS` (see requests.ts) in the node's thread, and resolves with its result. */
@@ -102,10 +138,7 @@ export class NodeThread {
     options: CallOptions = {},
     transfer: readonly TransferListItem[] = [],
   ): Promise<Awaited<ReturnType<Requests[Name]>>> {
-    return this.caller.request(
-      { name, input, transfer, writes: WRITING_REQUESTS.includes(name) },
-      options,
-    ) as Promise<never>;
+    return this.caller.ask(name, input, options, transfer) as Promise<never>;
   }
 
   async stop(): Promise<void> {
@@ -116,11 +149,11 @@ export class NodeThread {
     cancel();
   }
 
-  readonly #receive = (message: Frame | FromThread): void => {
+  readonly #receive = (message: Frame | FromThread | ShardNews): void => {
     if (isFrame(message)) this.caller.receiveFrame(message);
     else if (message.kind === 'result' || message.kind === 'error') this.caller.receive(message);
-    else if (message.kind === 'spare') this.caller.reuse(message.memory);
     else if (message.kind === 'view') this.observer?.viewed(message.view);
+    else if (message.kind === 'shard') this.observer?.heard(message);
     else if (message.kind === 'failed') this.#fail(decodeError(message.error));
     else if (message.kind === 'started') {
       this.address = message.address;
@@ -149,14 +182,22 @@ export class NodeThread {
 }
 
 function spawn(workerData: ThreadData): Worker {
-  const execArgv = process.execArgv.filter((flag) => INHERITED_FLAGS.test(flag));
+  return cloning(
+    () =>
+      new Worker(new URL('./thread-entry.js', import.meta.url), {
+        name: 'scriptorium',
+        ...threadOptions(),
+        resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MEBIBYTES },
+        workerData,
+        transferList: [workerData.port],
+      }),
+  );
+}
+
+/** Calls `send`, which copies options to the node's thread, and explains a failure to copy them. */
+function cloning<Result>(send: () => Result): Result {
   try {
-    return new Worker(new URL('./thread.js', import.meta.url), {
-      name: 'scriptorium',
-      execArgv,
-      workerData,
-      transferList: [workerData.port],
-    });
+    return send();
   } catch (cause) {
     if ((cause as Error).name !== 'DataCloneError') throw cause;
     throw new ScriptoriumError('BAD_OPTION', `the options must be plain data: ${(cause as Error).message}`, { cause });

@@ -41,11 +41,11 @@ function canDeployAlone({ scribe, worker }: Servers): boolean {
 export async function ownCodeRuns(servers: Servers): Promise<void> {
   const end = systemClock.now() + MAX_WAIT_MILLIS;
   await servers.until(() => {
-    if (systemClock.now() >= end || !canDeployAlone(servers)) return true;
-    if (servers.whyNotReady() !== null) return false;
+    if (systemClock.now() >= end || !canDeployAlone(servers) || servers.refusal !== null) return true;
+    if (servers.whyNotReady() !== null || servers.machines?.isDeploying === true) return false;
     // Stop waiting if there is nothing to deploy (`deploy` is null), or if the deploy was refused. The worker knows
     // whether it must deploy only after it has applied the log (`isCurrent`).
     const { worker } = servers;
-    return worker === null || (worker.summary.isCurrent && worker.status().deploy?.refusal !== null);
+    return worker === null || worker.isIdle || (worker.summary.isCurrent && worker.status().deploy?.refusal !== null);
   });
 }

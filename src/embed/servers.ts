@@ -25,6 +25,9 @@ import { proposalLimits } from '../node/worker/proposals/batch-limits.ts';
 import type { OptionNames } from '../ops/bootstrap/peers.ts';
 import { ARCHIVE, checkArchiveOptions, launchWorker } from '../start-worker.ts';
 import { type ScribeRole, Servers, type WorkerRole } from './by-peers.ts';
+import type { ShardWorkerOptions } from './machines/messages.ts';
+import type { ServedMachines } from './machines/served-machines.ts';
+import { afterPredecessor } from './predecessor.ts';
 import type { NodeSettings } from './settings.ts';
 
 export type { NodeSettings, Servers };
@@ -60,6 +63,7 @@ const checkSettings = optionsCheck<NodeSettings>({
     'a multiple of 64 KiB from 16 MiB to 1 GiB',
     (value) => typeof value === 'number' && value >= 2 ** 24 && value <= 2 ** 30 && value % 2 ** 16 === 0,
   ),
+  predecessorWaitMillis: integer(0, 600_000),
   roles: arrayOf("['scribe'], ['worker'] or both", oneOf('scribe', 'worker'), 1),
   machine: ANYTHING,
   archive: ARCHIVE,
@@ -78,8 +82,12 @@ const checkSettings = optionsCheck<NodeSettings>({
 
 interface Context {
   readonly log: Logger;
+  /** Whether this process is a worker of `node:cluster`. */
+  readonly isClusterWorker?: boolean;
   /** The code of `machine.module`, if it is bundled already. */
   readonly bundle?: Bundle | undefined;
+  /** Makes the node's named machines, if it has any. */
+  readonly machinesOf?: ((options: ShardWorkerOptions) => ServedMachines) | undefined;
 }
 
 /**
@@ -96,6 +104,8 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
     throw new ScriptoriumError('BAD_OPTION', 'previousSecret: it requires secret');
   if (!roles.includes('scribe')) checkArgument('address', address, ADDRESS);
   if (roles.includes('worker')) await checkArchiveOptions(settings.archive);
+  const { directory, predecessorWaitMillis } = settings;
+  const { log, isClusterWorker = false } = context;
   return await Servers.start({
     address,
     listen,
@@ -108,7 +118,9 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
     tls: settings.tls,
     insecure: settings.insecure,
     names: NAMES,
-    log: context.log,
+    log,
+    whenFree: (step, signal) =>
+      afterPredecessor(step, signal, { directory, predecessorWaitMillis, isClusterWorker, log }),
   });
 }
 
@@ -126,7 +138,7 @@ function scribeOf(settings: NodeSettings, { log: logger }: Context): ScribeRole 
   };
 }
 
-function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): WorkerRole {
+function workerOf(settings: NodeSettings, { log: logger, bundle, machinesOf }: Context): WorkerRole {
   const {
     directory,
     allowBuffered,
@@ -140,15 +152,17 @@ function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): Wor
     insecure,
     neverForm,
     segmentBytes,
+    predecessorWaitMillis,
     roles,
     machine,
     startEmptyBeside = [],
     ...options
   } = settings;
-  checkArgument('machine', machine, WORKER_RULES.machine);
+  if (machine !== undefined || machinesOf === undefined) checkArgument('machine', machine, WORKER_RULES.machine);
   return {
     archive: options.archive?.url,
     startEmptyBeside,
-    start: (place) => launchWorker({ ...place, ...options, machine: machine!, logger }, bundle && { bundle }),
+    machines: machinesOf?.(options),
+    start: (place) => launchWorker({ ...place, ...options, machine: machine ?? null, logger }, bundle && { bundle }),
   };
 }

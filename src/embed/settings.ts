@@ -86,6 +86,14 @@ export interface NodeSettings
    */
   readonly segmentBytes?: number | undefined;
   /**
+   * How long to wait for another process to free the port and the directory, in milliseconds: 0 to 600000. A process
+   * manager may start the new process before it stops the old one, as `pm2 reload` does. There is no wait if the holder
+   * is known to be no such predecessor: this process, another instance of the application, or a program other than
+   * Node.js. The start then fails with PORT_IN_USE or LOCKED, as it does when the time is over.
+   * @defaultValue 30000 ms
+   */
+  readonly predecessorWaitMillis?: number | undefined;
+  /**
    * A scribe keeps the log and votes. A worker runs the state machine, takes calls, and may lead.
    * @defaultValue both
    */

@@ -4,9 +4,8 @@ import type { MachineType } from '../apps/typed/client/machine-client.ts';
 import type { SettingsOf, SettingsOption } from '../apps/typed/format/definition.ts';
 import type { Logger } from '../base/log.ts';
 import { lazily, retry } from '../base/shortage.ts';
-import type { MachineOptions } from '../node/machine/host.ts';
-import type { BuiltMachine } from '../node/machine/programs/built-machine.ts';
 import { installedFile } from './installed.ts';
+import type { CheckedMachines, EmbeddedMachines, MachineOption, NamedMachines } from './machines/types.ts';
 import type { EmbeddedNode } from './node.ts';
 import type { NodeSettings } from './servers.ts';
 
@@ -15,18 +14,24 @@ import type { NodeSettings } from './servers.ts';
 const importLaunch = lazily(() => import(/* webpackIgnore: true */ installedFile('embed/launch.js').href));
 
 /** Options of `startNode`. */
-export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<NodeSettings, 'machine'> {
+export interface NodeOptions<
+  Of extends MachineType = MachineType,
+  Machines extends NamedMachines = Record<never, never>,
+> extends Omit<NodeSettings, 'machine'> {
   /**
    * The state machine, which must be in a module of its own. Pass the machine as imported from that module, the
    * module's file URL, or the output of `scriptorium build`. You can also pass an options object such as `NAMED_LOGS`,
    * whose field `module` is one of those three.
-   * @defaultValue none, for a node that is only a scribe
+   * @defaultValue none, for a node that is only a scribe, or that has only `machines`
    */
-  readonly machine?:
-    | Of
-    | BuiltMachine<Of>
-    | URL
-    | (Omit<MachineOptions, 'module' | 'settings'> & { readonly module: Of | BuiltMachine<Of> | URL });
+  readonly machine?: MachineOption<Of>;
+  /**
+   * Further state machines, by name. Each has its own log and its own leader, or with `shards` several of each. A machine
+   * that the cluster lacks is created. A machine that is left out is not deleted. Call them through `node.machines`. No
+   * command spans two machines or two shards. See docs/guides/shards.md.
+   * @defaultValue none
+   */
+  readonly machines?: Machines;
   /**
    * The values that the state machine reads as `settings`, such as a price: a plain object of JSON values, at most 16
    * KiB. They are stored in the log with the code, so they must not contain secrets. To change them, restart all nodes
@@ -48,16 +53,21 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
  *
  * `startNode` resolves once the port listens, and does not wait for peers. To wait for them, call `node.ready()`. A
  * command or query also waits for them, until its deadline. If a node without peers is restarted with new code,
- * `startNode` waits up to 30 s for that code to be deployed before it resolves.
+ * `startNode` waits up to 30 s for that code to be deployed before it resolves. If the process that this one replaces
+ * still holds the port or the directory, `startNode` first waits for it (`predecessorWaitMillis`).
  * @example
  *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
  *   await node.commands.hold({ seat: 'A1', user: 'ada' });
  * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT, RESOURCE_EXHAUSTED; STATE_MACHINE_FAILED if
  * the module cannot be bundled. Later failures are emitted as the node's event `error`.
  */
-export async function startNode<Of extends MachineType = MachineType>(
-  options: NodeOptions<Of> & SettingsOption<NoInfer<Of>>,
-): Promise<EmbeddedNode<Of>> {
+export async function startNode<
+  Of extends MachineType = MachineType,
+  Machines extends NamedMachines = Record<never, never>,
+>(
+  options: NodeOptions<Of, Machines> &
+    SettingsOption<NoInfer<Of>> & { readonly machines?: NoInfer<CheckedMachines<Machines>> },
+): Promise<EmbeddedNode<Of, EmbeddedMachines<Machines>>> {
   const { launch } = await retry(importLaunch);
   return await launch(options);
 }

@@ -1,26 +1,38 @@
 /**
- * Watches the scribe and the worker in the node's thread, and reports each change of the leader, the members or the
- * alarms. `EmbeddedNode` turns these reports into events for the application.
+ * Watches the scribe and the worker in the node's thread, and reports each change of the leader, the members, the
+ * alarms or the code. `EmbeddedNode` turns these reports into events for the application.
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { Alarm } from '../base/alarms/alarms.ts';
 import { onChange } from '../base/changes.ts';
 import { idleClock, systemClock } from '../base/clock.ts';
 import { membersOf, votersOf } from '../core/quorum.ts';
 import type { Configuration } from '../core/types.ts';
 import { hostAndPort } from '../net/address.ts';
+import type { ScribeNode } from '../node/scribe/node.ts';
+import type { WorkerNode } from '../node/worker/node.ts';
 import { EMPTY_VIEW, type Member, type View } from './channel/view.ts';
-import type { Servers } from './servers.ts';
+import { CodeWatch } from './code-watch.ts';
+
+/** The servers of a node, or the worker of one shard. */
+interface Watched {
+  readonly worker: WorkerNode | null;
+  readonly scribe: ScribeNode | null;
+  readonly started: Promise<void>;
+  readonly machines?: { readonly alarms: readonly Alarm[] } | undefined;
+}
 
 /** The polling interval for changes that raise no notification, such as a silent leader or an expired alarm. */
 const CHECK_MILLIS = 1000;
 
-/** Calls `report` with the current view (leader, members and alarms) whenever it changes, until the thread ends. */
-export function watchServers(servers: Servers, report: (view: View) => void): void {
+/** Calls `report` with the current view (leader, members, alarms and code) whenever it changes, until the thread ends. */
+export function watchServers(servers: Watched, report: (view: View) => void): void {
   let reported = EMPTY_VIEW;
   let isScheduled = false;
+  const code = new CodeWatch(() => changed());
   const compare = (): void => {
     isScheduled = false;
-    const view = viewOf(servers, reported);
+    const view = { ...viewOf(servers, reported), code: code.current(servers.worker) };
     if (!isDeepStrictEqual(view, reported)) report(view);
     reported = view;
   };
@@ -37,7 +49,7 @@ export function watchServers(servers: Servers, report: (view: View) => void): vo
   check();
 }
 
-function viewOf(servers: Servers, before: View): View {
+function viewOf(servers: Watched, before: View): Omit<View, 'code'> {
   const worker = servers.worker?.summary;
   const scribe = servers.scribe?.summary;
   const { leader = null, leads = false } = worker?.clusterView ?? {};
@@ -45,7 +57,7 @@ function viewOf(servers: Servers, before: View): View {
   return {
     leader: leader && { address: hostAndPort(leader.address), term: leader.term, isSelf: leads },
     members: configuration === undefined ? before.members : membersIn(configuration),
-    alarms: [...new Set([...(worker?.alarms ?? []), ...(scribe?.alarms ?? [])])],
+    alarms: [...new Set([...(worker?.alarms ?? []), ...(scribe?.alarms ?? []), ...(servers.machines?.alarms ?? [])])],
   };
 }
 

@@ -8,7 +8,7 @@
 import type { Socket } from 'node:net';
 
 export interface ConnectionLimiterOptions<T> {
-  /** Maximum number of simultaneous connections. */
+  /** Maximum number of simultaneous connections. It is read for each new connection, so it may be a getter. */
   readonly capacity: number;
   /** If true, a connection that is still unauthenticated after 5 to 10 seconds is closed. Default: false. */
   readonly hasLoginTimeout?: boolean;
@@ -126,7 +126,10 @@ export const socketLimiter = (
   options: Pick<ConnectionLimiterOptions<Socket>, 'capacity' | 'hasLoginTimeout'>,
 ): ConnectionLimiter<Socket> =>
   new ConnectionLimiter({
-    ...options,
+    get capacity() {
+      return options.capacity;
+    },
+    hasLoginTimeout: options.hasLoginTimeout === true,
     sourceOf: ({ remoteAddress = '' }) => remoteAddress,
     evict: (socket) => socket.destroy(),
   });

@@ -3,20 +3,37 @@
  * handshake starts. The bytes show:
  * - whether the dialler uses TLS;
  * - whether it wants the worker or the scribe, on a "shared port" that serves both;
+ * - which shard it wants, on a shared port;
  * - whether it wants a native link (one that the C++ addon reads and writes).
  */
 import type { Socket } from 'node:net';
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 
+/** The server that a dialler wants, among those that share a port. */
+export interface Destination {
+  readonly role: 'scribe' | 'worker';
+  readonly shard: number;
+}
+
 /**
- * Protocol names that a dialler can offer in the ALPN extension of its TLS handshake, to ask for a native link or for
- * the worker of a shared port. A dialler offers at most one. Servers only read the name from the first bytes, and never
- * select it as the protocol in their TLS reply.
+ * What a dialler can ask for in the ALPN extension of its TLS handshake: the worker, the scribe, or a native link to the
+ * scribe. Workers accept no native links. A dialler offers at most one protocol name. Servers only read the name from
+ * the first bytes, and never select it as the protocol in their TLS reply.
  */
-export const NATIVE_PROTOCOL = 'scriptorium-native';
-export const WORKER_PROTOCOL = 'scriptorium-worker';
+type Offer = 'worker' | 'scribe' | 'native';
+
+const PREFIX = 'scriptorium-';
+const PROTOCOL_NAME = /^scriptorium-(worker|scribe|native)(?:\/([1-9]\d{0,9}))?$/;
+
+/** Returns the ALPN protocol name for an offer, such as `scriptorium-worker`, or `scriptorium-worker/3` for shard 3. */
+export const protocolName = (offer: Offer, shard = 0): string => `${PREFIX}${offer}${shard === 0 ? '' : `/${shard}`}`;
+
+export const NATIVE_PROTOCOL = protocolName('native');
 /** The HTTP header with which a dialler without TLS asks for the worker of a shared port. */
 export const WORKER_HEADER = 'scriptorium-worker: 1';
+/** The HTTP header with which a dialler without TLS asks for a shard other than 0. */
+export const shardHeader = (shard: number): string => `scriptorium-shard: ${shard}`;
+const SHARD_HEADER = /\r\nscriptorium-shard: ([1-9]\d{0,9})\r\n/;
 
 const PEEK_MILLIS = 5000;
 /** The most bytes that are inspected. A dialler's first message is several times smaller. */
@@ -29,25 +46,43 @@ const RECORD_HEADER_BYTES = 5;
  */
 export const isTls = (first: Buffer): boolean => first[0] === 0x16 || first[0] === 0x15;
 
-/** Whether a TLS ClientHello offers `name` as its only ALPN protocol. Returns undefined if more bytes are needed. */
-function offers(first: Buffer, name: string): boolean | undefined {
-  // Search for the whole extension (RFC 7301 §3.1), because the name alone could also be part of a host name. `head`
-  // has the type (16 is ALPN), followed by the lengths of the extension, of its list of names, and of the name.
-  const head = Uint8Array.of(0, 16, 0, name.length + 3, 0, name.length + 1, name.length);
-  if (first.includes(Buffer.concat([head, Buffer.from(name)]))) return true;
+/**
+ * Returns what a TLS ClientHello offers as its only ALPN protocol. A dialler that offers none of our names wants the
+ * scribe of shard 0. Returns undefined if more bytes are needed.
+ */
+function offerIn(first: Buffer): { readonly offer: Offer; readonly shard: number } | undefined {
+  const seen = first.subarray(0, MAX_PEEK_BYTES);
+  for (let at = seen.indexOf(PREFIX, 1); at >= 0; at = seen.indexOf(PREFIX, at + 1)) {
+    // Look for the whole extension (RFC 7301 §3.1), because the name alone could also be part of a host name. `head`
+    // has the type (16 is ALPN), followed by the lengths of the extension, of its list of names, and of the name.
+    const length = seen[at - 1] as number;
+    const head = Uint8Array.of(0, 16, 0, length + 3, 0, length + 1, length);
+    if (at < head.length || at + length > seen.length || !seen.subarray(at - head.length, at).equals(head)) continue;
+    const [, offer, shard = 0] = PROTOCOL_NAME.exec(seen.toString('latin1', at, at + length)) ?? [];
+    if (offer !== undefined) return { offer: offer as Offer, shard: Number(shard) };
+  }
   if (first.length < RECORD_HEADER_BYTES) return undefined;
-  return first.length < Math.min(RECORD_HEADER_BYTES + first.readUInt16BE(3), MAX_PEEK_BYTES) ? undefined : false;
+  const isWhole = first.length >= Math.min(RECORD_HEADER_BYTES + first.readUInt16BE(3), MAX_PEEK_BYTES);
+  return isWhole ? { offer: 'scribe', shard: 0 } : undefined;
 }
 
-export const isNativeHello = (first: Buffer): boolean | undefined => offers(first, NATIVE_PROTOCOL);
+/** Whether a TLS ClientHello asks for a native link. Returns undefined if more bytes are needed. */
+export function isNativeHello(first: Buffer): boolean | undefined {
+  const offered = offerIn(first);
+  return offered && offered.offer === 'native';
+}
 
-/** Whether the dialler wants the worker of a shared port. Returns undefined if more bytes are needed. */
-export function asksForWorker(first: Buffer): boolean | undefined {
-  if (isTls(first)) return offers(first, WORKER_PROTOCOL);
+/** Returns the server of a shared port that the dialler wants, or undefined if more bytes are needed. */
+export function destinationOf(first: Buffer): Destination | undefined {
+  if (isTls(first)) {
+    const offered = offerIn(first);
+    return offered && { role: offered.offer === 'worker' ? 'worker' : 'scribe', shard: offered.shard };
+  }
   const text = first.toString('latin1', 0, MAX_PEEK_BYTES).toLowerCase();
-  if (text.includes(`\r\n${WORKER_HEADER}\r\n`)) return true;
-  const mayFollow = 'get '.startsWith(text.slice(0, 4)) && !text.includes('\r\n\r\n') && text.length < MAX_PEEK_BYTES;
-  return mayFollow ? undefined : false;
+  if ('get '.startsWith(text.slice(0, 4)) && !text.includes('\r\n\r\n') && text.length < MAX_PEEK_BYTES)
+    return undefined;
+  const role = text.includes(`\r\n${WORKER_HEADER}\r\n`) ? 'worker' : 'scribe';
+  return { role, shard: Number(SHARD_HEADER.exec(text)?.[1] ?? 0) };
 }
 
 /**

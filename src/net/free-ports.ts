@@ -17,7 +17,8 @@ const listen = (address: ListenOptions): Promise<Server | null> =>
   new Promise((resolve) => {
     const server = createServer();
     server.once('error', () => resolve(null));
-    server.listen(address, () => resolve(server));
+    // Without `exclusive`, the workers of `node:cluster` would share the socket, and all find the port free.
+    server.listen({ ...address, exclusive: true }, () => resolve(server));
   });
 
 async function isFree(port: number): Promise<boolean> {

@@ -125,13 +125,17 @@ const NOT_TLS: readonly (string | undefined)[] = ['ERR_SSL_HTTP_REQUEST', 'ERR_S
  * @throws PORT_IN_USE, ADDRESS_UNAVAILABLE, BAD_OPTION.
  */
 export async function openPort(options: PortOptions): Promise<Port> {
-  const { host, capacity, hasLoginTimeout, security } = options;
+  const { host, hasLoginTimeout, security } = options;
   const { credentials } = security;
   const limiter = socketLimiter({
-    capacity: capacity + (credentials === null ? 0 : ADMIN_CONNECTIONS),
+    // Read the option each time, because the capacity for links changes with the number of shards.
+    get capacity() {
+      return options.capacity + (credentials === null ? 0 : ADMIN_CONNECTIONS);
+    },
     hasLoginTimeout,
   });
-  const secure = credentials === null ? null : new SecurePort(credentials, options, () => limiter.admitted >= capacity);
+  const isFull = (): boolean => limiter.admitted >= options.capacity;
+  const secure = credentials === null ? null : new SecurePort(credentials, options, isFull);
   const below = (socket: Socket): Socket => secure?.below(socket) ?? socket;
   const { port, close } = await acceptAt(options, (socket) => {
     if (secure === null && options.share !== undefined) socket.resume();

@@ -27,10 +27,17 @@ export const LOOPBACK_ONLY: Security = { credentials: null, insecure: false };
 export interface Access {
   /** Servers of any other cluster are refused. */
   readonly clusterId: string;
+  /**
+   * The shard that the caller's links belong to. Absent or 0 for the cluster's first log. A request that loses this
+   * field acts on shard 0, so copy an `Access` with a spread, and never field by field.
+   */
+  readonly shard?: number | undefined;
   /** The caller's credentials. By default, links use no TLS. */
   readonly security?: Security | undefined;
   /** The caller's zone. Blobs are read from scribes in the same zone, as long as those answer fast enough. */
   readonly zone?: string | undefined;
+  /** True if the links are for reading data blobs. A scribe's addon then serves them, without its event loop. */
+  readonly readsDataBlobs?: boolean;
   /**
    * Called with the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. This is for
    * callers that know no cluster id: they accept the first id that they see, and refuse any other (see `firstCluster`).

@@ -8,6 +8,8 @@
  * - This file opens and closes the journal.
  * - sublog.ts changes one log, and log-reader.ts reads it. They share the state in log-state.ts.
  * - tick-commit.ts batches the appends to all logs, and resolves their promises when they are durable.
+ * - change-order.ts makes changes wait for room, and fails those behind a refused change.
+ * - last-batch.ts keeps the batch that `get` has read last.
  * - log-snapshots.ts stores the snapshot of a log in a second, hidden log.
  * - reclaimer.ts returns the space of dropped entries to a disk that is nearly full.
  * - read-only-log.ts reads a directory while another process writes to it.
@@ -16,10 +18,11 @@
 
 import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
+import { isScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
 import { retry } from '../base/shortage.ts';
 import { syncFolderIfSupported } from './blobs/new-file.ts';
+import { ChangeQueue, closed } from './change-order.ts';
 import { codeOf, making } from './file-errors.ts';
 import { Journal } from './journal.ts';
 import {
@@ -30,15 +33,16 @@ import {
   type RecoveryReport,
   WRITE_RULES,
 } from './journal-types.ts';
+import { LastBatch } from './last-batch.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { ReadOnlyLog } from './read-only-log.ts';
 import { Reclaimer } from './reclaimer.ts';
-import { discardUnfinished, LogCountLimit, Sublog } from './sublog.ts';
+import { discardUnfinished, LogCountLimit, type SharedParts, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
 
 /** Statistics on what a `DurableLog` has written since it was opened, and on the capabilities of its disk. */
 export interface DurableLogStats extends JournalStats {
-  /** Bytes of entries that are appended but not durable yet. */
+  /** Bytes that are appended but not durable yet, including headers and the appends that wait for room. */
   readonly pendingBytes: number;
 }
 
@@ -66,21 +70,14 @@ const checkOptions = optionsCheck<DurableLogOptions>({
 export class DurableLog extends Sublog {
   /** What recovery found in the directory. */
   readonly report: RecoveryReport;
-  readonly #journal: Journal;
-  readonly #commit: TickCommit;
-  readonly #logLimit: LogCountLimit;
-  readonly #reclaimer: Reclaimer;
+  readonly #parts: SharedParts;
   readonly #sublogs: Map<number, Sublog>;
   #closing: Promise<void> | null = null;
 
-  private constructor(journal: Journal, commit: TickCommit, reclaimer: Reclaimer, sublogs: Map<number, Sublog>) {
-    const logLimit = new LogCountLimit(journal.sublogs());
-    super(0, journal, commit, logLimit, reclaimer);
-    this.report = journal.report;
-    this.#journal = journal;
-    this.#commit = commit;
-    this.#logLimit = logLimit;
-    this.#reclaimer = reclaimer;
+  private constructor(parts: SharedParts, sublogs: Map<number, Sublog>) {
+    super(0, parts);
+    this.report = parts.journal.report;
+    this.#parts = parts;
     this.#sublogs = sublogs.set(0, this);
   }
 
@@ -94,19 +91,27 @@ export class DurableLog extends Sublog {
     checkOptions(options);
     const { create = false, maxPendingBytes = 64 * MEBIBYTE, ...rest } = options;
     const commit = new TickCommit(() => journal, maxPendingBytes);
+    const queue = new ChangeQueue(commit);
     const sublogs = new Map<number, Sublog>();
     const journalOptions: JournalOptions = {
       ...rest,
       identity: { scribeId: DURABLE_LOG_OWNER },
       isExtended: true,
       keepsReserve: true,
-      // The user's limit counts only entries, but the journal's also counts headers. So give the journal twice as much.
-      maxPendingBytes: maxPendingBytes * 2,
+      // `queue` enforces the user's limit by waiting. The journal would refuse, so it gets the highest limit there is.
+      maxPendingBytes: 1024 * MEBIBYTE,
       onDamage: (range) => rest.onDamage?.(asUserSees(range)),
-      onDurable: (writeSequence) => commit.durable(writeSequence),
-      onBlockedOnSpace: (shortage) => commit.rejectBlocked(shortage),
+      onDurable: (writeSequence) => {
+        commit.durable(writeSequence);
+        queue.advance();
+      },
+      onBlockedOnSpace: (shortage) => {
+        commit.rejectBlocked(shortage);
+        queue.advance();
+      },
       onFailure: (error) => {
         commit.fail(error);
+        queue.advance();
         for (const sublog of sublogs.values()) sublog.wakeReaders();
       },
     };
@@ -115,7 +120,8 @@ export class DurableLog extends Sublog {
     await Promise.all(hidden.map((sublog) => discardUnfinished(journal, commit, sublog)));
     const reclaimer = new Reclaimer(journal, commit, options.directory);
     reclaimer.dropped(); // the previous process may have ended before the space of its last drop had come back
-    return new DurableLog(journal, commit, reclaimer, sublogs);
+    const logLimit = new LogCountLimit(journal.sublogs());
+    return new DurableLog({ journal, commit, queue, logLimit, reclaimer }, sublogs);
   }
 
   /**
@@ -140,7 +146,7 @@ export class DurableLog extends Sublog {
     const known = this.#sublogs.get(number);
     if (known !== undefined) return known;
     checkArgument('number', number, LOG_NUMBER);
-    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit, this.#reclaimer);
+    const sublog = new Sublog(number, this.#parts);
     this.#sublogs.set(number, sublog);
     return sublog;
   }
@@ -150,7 +156,7 @@ export class DurableLog extends Sublog {
    * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
    */
   sublogs(): number[] {
-    return visibleLogs(this.#journal.sublogs());
+    return visibleLogs(this.#parts.journal.sublogs());
   }
 
   /**
@@ -158,11 +164,13 @@ export class DurableLog extends Sublog {
    * @example const { syncs, pendingBytes } = log.stats();
    */
   stats(): DurableLogStats {
-    return { ...this.#journal.stats(), pendingBytes: this.#commit.pendingBytes };
+    const { journal, commit, queue } = this.#parts;
+    return { ...journal.stats(), pendingBytes: commit.pendingBytes + queue.waitingBytes };
   }
 
   /**
-   * Waits until all entries are durable, ends all iterations of `follow()`, and unlocks the directory.
+   * Waits until all earlier changes are durable, including those that wait for room. Then ends all iterations of
+   * `follow()`, and unlocks the directory. A snapshot that is not saved yet fails with CLOSED.
    * @example await log.close();
    * @throws JOURNAL_FAILED if a write has failed.
    */
@@ -176,9 +184,15 @@ export class DurableLog extends Sublog {
   }
 
   async #close(): Promise<void> {
-    this.#commit.stop(new ScriptoriumError('CLOSED', 'the log was closed'));
+    const { journal, commit, queue } = this.#parts;
     try {
-      await this.#journal.close();
+      await new Promise<void>((resolve) =>
+        queue.close(() => {
+          commit.stop(closed());
+          LastBatch.of(journal).close();
+          resolve(journal.close());
+        }),
+      );
     } finally {
       for (const sublog of this.#sublogs.values()) sublog.wakeReaders();
     }

@@ -29,6 +29,8 @@ export interface FormatOptions {
    * scribe can still write its votes when the disk is full. Default false.
    */
   readonly startsSmall?: boolean;
+  /** Finishes sooner, by leaving most zeros of the first segment to `Journal.prepareWhileIdle`. Default false. */
+  readonly defersZeros?: boolean;
   /** Allow file systems without direct I/O (O_DIRECT), such as tmpfs. If false (default), they cause NO_DIRECT_IO. */
   readonly allowBuffered?: boolean;
   /** Encoded batches of log entries that the new journal contains from the start. Default: none. */
@@ -104,7 +106,8 @@ export interface DurableLogOptions extends WriteOptions {
    */
   readonly freeSegments?: number;
   /**
-   * Maximum bytes that are appended but not yet durable: 4 to 512 MiB. Further appends reject with OVERLOADED.
+   * Bytes that may be on their way to the disk: 4 to 512 MiB. Further appends wait in memory, in order, and
+   * `needsDrain` is true meanwhile.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number;
@@ -139,14 +142,23 @@ export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxP
   /** Makes appends leave disk space for compaction and for the snapshots of a `DurableLog`. Default false. */
   readonly keepsReserve?: boolean;
   /**
+   * Once the journal has more than one log, makes `admits` and the fast path leave disk space for compaction: about one
+   * segment. Compaction can then free a full disk although a quiet log has batches in the oldest segment. Default
+   * false.
+   */
+  readonly reservesWhenShared?: boolean;
+  /**
    * How long an append may block while the disk provides space for the next segment: 1 ms to 1 minute. After that time,
    * `admits` returns false. Default: no limit.
    */
   readonly maxSpaceWaitMillis?: number;
   /** Maximum bytes appended but not yet durable: 8 MiB to 1 GiB, default 64 MiB. Further appends get OVERLOADED. */
   readonly maxPendingBytes?: number;
-  /** Called when all records up to `writeSequence` are durable. The newest disk write took `micros` microseconds. */
-  readonly onDurable: (writeSequence: number, micros: number) => void;
+  /**
+   * Called when all records up to `writeSequence` are durable. The newest disk write took `micros` microseconds.
+   * `isCounted` is true if the fast path lists that write in a progress report, so metrics must not count it again.
+   */
+  readonly onDurable: (writeSequence: number, micros: number, isCounted: boolean) => void;
   /** Called once if the journal fails. After that, no further record becomes durable (R30). */
   readonly onFailure: (error: ScriptoriumError) => void;
   /** Called when appended records wait for disk space (NO_SPACE). The records become durable once there is space. */

@@ -6,6 +6,9 @@
  * reports that number or a higher one, so the write must not be acknowledged before then. The writes of one event loop
  * tick go to the disk together. After a write or fsync error, the state of the disk is unknown, so every later write
  * throws (R30).
+ *
+ * A batch goes to the log that its header names. But the batches of a scribe's shards all say 0, because a batch does
+ * not know its shard. For those, the journal "stamps" the log's number into its own copy, and removes it on reads.
  */
 import {
   addon,
@@ -35,6 +38,13 @@ import { afterLateWrites } from './late-writes.ts';
 export { type InspectReport, inspectDirectory } from './journal-tools.ts';
 
 export type * from './journal-types.ts';
+
+/** The index and the term at which a deleted log starts. No entry can follow; see native/index/log_index.h. */
+const DELETED_START = Number.MAX_SAFE_INTEGER;
+
+/** True if the log with this state was deleted with `Journal.deleteSublog`. */
+export const isDeletedSublog = ({ logStart }: Pick<SublogState, 'logStart'>): boolean =>
+  logStart.index === DELETED_START && logStart.term === DELETED_START;
 
 export class Journal {
   readonly identity: JournalIdentity;
@@ -104,7 +114,7 @@ export class Journal {
     return translateErrors(() => this.#native.sublog(sublog));
   }
 
-  /** Numbers of all logs that have ever been written, in ascending order. Emptied logs are included. */
+  /** Numbers of all logs that have ever been written, in ascending order. Deleted logs are left out. */
   sublogs(): number[] {
     return translateErrors(() => this.#native.sublogs());
   }
@@ -112,9 +122,10 @@ export class Journal {
   /**
    * Appends a copy of one encoded batch. Throws BAD_OPTION if the batch does not follow the last entry of its log or
    * has a lower term, BAD_BATCH for a wrong structure or checksum, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
+   * @param stamp - The log to append to. The batch's header must then say 0. Default: the log that the header names.
    */
-  append(batch: Uint8Array): number {
-    return this.#written(translateErrors(() => this.#native.append(batch)));
+  append(batch: Uint8Array, stamp?: number): number {
+    return this.#written(translateErrors(() => this.#native.append(batch, stamp)));
   }
 
   /**
@@ -127,42 +138,47 @@ export class Journal {
   }
 
   /**
-   * Starts the fast path: a native thread stores and answers the leader's appends from one link, without JavaScript.
+   * Starts the fast path for one log: a native thread stores and answers the leader's appends from one link, without
+   * JavaScript. It stamps the batches with `sublog`. One thread serves all grants, so the logs share its fsyncs.
    * Returns false if the thread cannot take over the link now. Throws RESOURCE_EXHAUSTED if the thread cannot start.
    *
-   * Until `revokeFastPath`, the caller must not change the log to which the thread appends, and must not expect
-   * `onDurable` calls for the thread's records.
-   * @param grant - The thread's permission to handle appends.
+   * Until `revokeFastPath`, the caller must not change that log, and must not expect `onDurable` calls for the
+   * thread's records.
+   * @param grant - The thread's permission to handle appends. If it has `quotaBytes`, the grant ends at the first append
+   * after the thread has stored that many bytes.
    * @param validMillis - The grant ends after this time.
    * @param headroomBytes - The grant also ends when an append would leave less room than this in the journal.
    * @param onHandedBack - Called when the thread cannot continue. The caller must then call `revokeFastPath`.
    */
   grantFastPath(
+    sublog: number,
     { links, id }: NativeLink,
-    grant: FastPathGrant,
+    grant: FastPathGrant & { readonly quotaBytes?: number },
     validMillis: number,
     headroomBytes: number,
     onHandedBack: () => void,
   ): boolean {
     return translateErrors(() =>
-      this.#native.grantFastPath(links, id, grant, validMillis, headroomBytes, onHandedBack),
+      this.#native.grantFastPath(sublog, links, id, grant, validMillis, headroomBytes, onHandedBack),
     );
   }
 
   /**
-   * Extends the grant to `validMillis` from now. Returns the thread's progress since its last report, or null if there
-   * is no grant.
+   * Extends a log's grant to `validMillis` from now. Returns the thread's progress since its last report, or null if
+   * there is no grant.
    */
-  renewFastPath(validMillis: number, headroomBytes: number): FastPathProgress | null {
-    return translateErrors(() => this.#native.renewFastPath(validMillis, headroomBytes) as FastPathProgress | null);
+  renewFastPath(sublog: number, validMillis: number, headroomBytes: number): FastPathProgress | null {
+    return translateErrors(
+      () => this.#native.renewFastPath(sublog, validMillis, headroomBytes) as FastPathProgress | null,
+    );
   }
 
   /**
-   * Ends the fast path, and returns the thread's last progress, or null if there is no grant. After this call the
-   * thread stores and answers nothing more. Does not wait for the disk.
+   * Ends a log's grant, and returns its last progress, or null if there is no grant. After this call the thread stores
+   * and answers nothing more for this log. Does not wait for the disk: `onDurable` reports the unfinished records.
    */
-  revokeFastPath(): FastPathProgress | null {
-    return translateErrors(() => this.#native.revokeFastPath() as FastPathProgress | null);
+  revokeFastPath(sublog: number): FastPathProgress | null {
+    return translateErrors(() => this.#native.revokeFastPath(sublog) as FastPathProgress | null);
   }
 
   /**
@@ -198,6 +214,15 @@ export class Journal {
   }
 
   /**
+   * Deletes a log for good: drops all its entries, and refuses every later append to it. Deleting it again is harmless.
+   * The journal remembers the number (see `isDeletedSublog`), which still counts towards its limit of 65,536 logs. Like
+   * a truncation, this may use the segment reserve on a full disk. The log must have no grant.
+   */
+  deleteSublog(sublog: number): number {
+    return this.truncatePrefix(sublog, DELETED_START, DELETED_START);
+  }
+
+  /**
    * Applies the changes atomically, even across a crash. Each change must be for a different log. At most one change
    * may have a `batch`, and at most one may have a `value`.
    */
@@ -227,9 +252,14 @@ export class Journal {
     return translateErrorsAsync(() => this.#native.readThrough(sublog, lastIndex, maxBytes));
   }
 
-  /** Like `read`, but returns each bulk batch (wire/batch/bulk.ts) as a stub, without reading its large content. */
+  /** Like `read`, but the headers of the batches say 0 again, as they did before `append` stamped them. */
+  readUnstamped(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
+    return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, memory, false, true));
+  }
+
+  /** Like `readUnstamped`, but returns each bulk batch (wire/batch/bulk.ts) as a stub, without its large content. */
   readStubs(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
-    return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, undefined, true));
+    return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, undefined, true, true));
   }
 
   /**
@@ -238,6 +268,15 @@ export class Journal {
    */
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined {
     return translateErrors(() => this.#native.findBulk(sublog, fromIndex, toIndex));
+  }
+
+  /**
+   * Lets the journal write zeros for future blocks whenever it is idle, until it has `segments` files that are in use
+   * or free. With 1, it creates no file, and fills only the segments in use. With 0, which is the default, it writes
+   * none.
+   */
+  prepareWhileIdle(segments: number): void {
+    translateErrors(() => this.#native.prepareWhileIdle(segments));
   }
 
   /** Starts deleting, in the background, the free segment files that are being kept for reuse. */
@@ -267,9 +306,10 @@ export class Journal {
    * Replaces a damaged batch with another scribe's copy. The batch can be read again once the returned write sequence
    * number is durable. Throws BAD_OPTION if `batch` does not match a damaged batch. Also throws BAD_BATCH, OVERLOADED,
    * NO_SPACE, JOURNAL_FAILED or CLOSED.
+   * @param stamp - As for `append`.
    */
-  repair(batch: Uint8Array): number {
-    return this.#written(translateErrors(() => this.#native.repair(batch)));
+  repair(batch: Uint8Array, stamp?: number): number {
+    return this.#written(translateErrors(() => this.#native.repair(batch, stamp)));
   }
 
   /**

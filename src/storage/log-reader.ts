@@ -8,7 +8,9 @@
  */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
+import { copyOf, unpinned } from '../base/unpinned.ts';
 import { BatchCursor } from '../wire/batch/batch.ts';
+import { LastBatch } from './last-batch.ts';
 import { type StoredSnapshot, snapshotSublog } from './log-snapshots.ts';
 import { CutWatch, type LogState } from './log-state.ts';
 
@@ -35,7 +37,7 @@ export interface ReadOptions {
 export interface LogEntry {
   /** The entry's place in its log, from 1. */
   readonly index: number;
-  /** The entry's bytes, as a view of a larger buffer. Copy them if you keep them, so that the buffer can be freed. */
+  /** The entry's bytes. You may keep them: they hold at most 8 KiB of memory, or four times their size. */
   readonly bytes: Uint8Array;
 }
 
@@ -110,7 +112,7 @@ export async function* readForwards(
         if (cursor.index > last || following?.isStopped()) return;
         // The journal can return a new entry shortly before `log.lastIndex` is raised to it. Do not yield it yet.
         if (cursor.index > log.lastIndex) break;
-        yield { index: cursor.index, bytes };
+        yield { index: cursor.index, bytes: unpinned(bytes) };
         next = cursor.index + 1;
       }
     }
@@ -133,7 +135,7 @@ async function* readBackwards(
     }
     for (const bytes of entries.reverse()) {
       cuts.catchUp(from);
-      yield { index: next--, bytes };
+      yield { index: next--, bytes: unpinned(bytes) };
     }
   }
 }
@@ -148,7 +150,7 @@ async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredSnaps
     // The pieces of all snapshots of this log are entries of one sublog. Read only one batch at a time: a larger read
     // could reach into a newer, unfinished snapshot, whose pieces may be dropped at any time.
     const cursor = new BatchCursor(await log.source.read(snapshotSublog(log.sublog), next, 0).catch(explain));
-    for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) yield bytes;
+    for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) yield unpinned(bytes);
     next = cursor.index + 1;
   }
 }
@@ -167,7 +169,10 @@ export class LogReader {
     return this.#log.firstIndex;
   }
 
-  /** Index of the last durable entry, or `firstIndex - 1` if the log has no entry. */
+  /**
+   * Index of the last durable entry, or `firstIndex - 1` if the log has no entry. It can be ahead of what your code has
+   * applied, because it rises before the callers of the appends continue.
+   */
   get lastIndex(): number {
     return this.#log.lastIndex;
   }
@@ -193,7 +198,8 @@ export class LogReader {
   }
 
   /**
-   * Resolves with the bytes of one entry, or with null if `index` is not between `firstIndex` and `lastIndex`.
+   * Resolves with a copy of one entry, or with null if `index` is not between `firstIndex` and `lastIndex`. The log
+   * keeps the last batch that this method has read, so getting a neighbouring entry needs no further read.
    * @example const newest = await log.get(log.lastIndex);
    * @throws RANGE_GONE if the entry is dropped and its segment freed during the read; CORRUPT, IO_ERROR, BAD_OPTION,
    * CLOSED.
@@ -203,11 +209,14 @@ export class LogReader {
     const log = this.#log;
     if (index < log.firstIndex || index > log.lastIndex) return null;
     const cuts = new CutWatch(log);
-    const cursor = await readChunk(log, cuts, index, 0);
+    const bytes = await LastBatch.of(log.source)
+      .entry(log, index)
+      .catch((error: unknown) => {
+        if (cuts.isBehind) return null; // The cut may be the cause.
+        throw error;
+      });
     if (cuts.catchUp(0) < index) return null;
-    let bytes = cursor.next();
-    while (bytes !== null && cursor.index < index) bytes = cursor.next();
-    return bytes ?? this.get(index);
+    return bytes === null ? this.get(index) : copyOf(bytes);
   }
 
   /**

@@ -101,8 +101,7 @@ export async function writePieces(
     stage.clear();
   };
   for await (const piece of pieces) {
-    if (!isBytes(piece))
-      throw new ScriptoriumError('BAD_OPTION', 'each piece of a snapshot must be a Uint8Array that is not detached');
+    checkPiece(piece);
     const { length } = piece;
     bytes += length;
     for (let at = 0; at === 0 || at < length; at += MAX_ENTRY_BYTES) {
@@ -117,4 +116,26 @@ export async function writePieces(
   if (stage.byteLength > 0) await writeStage();
   await written;
   return { firstPiece, lastPiece, bytes };
+}
+
+function checkPiece(piece: unknown): void {
+  if (!isBytes(piece))
+    throw new ScriptoriumError('BAD_OPTION', 'each piece of a snapshot must be a Uint8Array that is not detached');
+}
+
+/**
+ * Reads and copies all pieces of a live state now. Read later, they would include entries behind the snapshot's index,
+ * and recovery would apply those entries a second time.
+ */
+export function copyPieces(pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Uint8Array[] {
+  if (!(Symbol.iterator in pieces))
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'no snapshot was saved, because writers could change your state while async pieces are read; return an array or ' +
+        'a synchronous generator, or read the pieces from a copy of the state and return `immutable: true` with them',
+    );
+  return Array.from(pieces, (piece) => {
+    checkPiece(piece);
+    return Buffer.from(piece);
+  });
 }

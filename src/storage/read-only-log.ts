@@ -4,6 +4,7 @@ import { addon, type NativeView } from '../base/addon/addon.ts';
 import { checkArgument } from '../base/options.ts';
 import { translateErrorsAsync } from './journal-errors.ts';
 import { DURABLE_LOG_OWNER, type SublogState } from './journal-types.ts';
+import { LastBatch } from './last-batch.ts';
 import { LogReader } from './log-reader.ts';
 import { LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { type LogSource, LogState } from './log-state.ts';
@@ -64,6 +65,7 @@ export class ReadOnlyLog extends LogReader {
    * @example await log.close();
    */
   async close(): Promise<void> {
+    LastBatch.of(this.#source).close();
     this.#view.close();
   }
 

@@ -1,20 +1,25 @@
 /**
  * Implements the methods that change one numbered log of a `DurableLog`, and `follow`, which waits for new entries.
  * This file validates each call and passes it to `TickCommit`, the group commit that all logs of the directory share.
+ * `ChangeOrder` decides when a call has its turn, and whether it fails because an earlier call was refused.
  * Readers see a new entry only when it is durable, but they see a truncation immediately.
  */
 import { types } from 'node:util';
+import { onAbort } from '../base/abort.ts';
 import { isBytes } from '../base/bytes.ts';
+import { systemClock } from '../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
-import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck, rule, SIGNAL } from '../base/options.ts';
+import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck, required, rule, SIGNAL } from '../base/options.ts';
 import { assert } from '../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
+import { ChangeOrder, type ChangeQueue, closed, type Exemption } from './change-order.ts';
 import type { Journal } from './journal.ts';
 import { type LogEntry, LogReader, readForwards } from './log-reader.ts';
 import {
+  copyPieces,
   dropThrough,
   dropUnfinished,
   type StoredSnapshot,
@@ -24,7 +29,14 @@ import {
 } from './log-snapshots.ts';
 import { CutWatch, LogState } from './log-state.ts';
 import type { Reclaimer } from './reclaimer.ts';
-import type { Appender, AttachedValue, TickCommit } from './tick-commit.ts';
+import {
+  type Appender,
+  type AttachedValue,
+  type Entries,
+  type Resolve,
+  rejected,
+  type TickCommit,
+} from './tick-commit.ts';
 
 /** Options of `truncateSuffix`, and of appends. */
 export interface ValueOptions {
@@ -44,19 +56,36 @@ export interface AppendOptions extends ValueOptions {
    * @defaultValue any index
    */
   readonly at?: number;
-  /** An abort ends the wait with the error ABORTED. The entry may still become durable. */
+  /** An abort ends the wait with the error ABORTED. The append keeps its place, and may still become durable. */
   readonly signal?: AbortSignal;
 }
 
-/** Options of `saveSnapshot`. */
-export interface SnapshotOptions {
+/** Options of `saveSnapshot` and `truncatePrefix`. */
+export interface SkipOptions {
   /**
-   * Allows a snapshot whose index is above `lastIndex`, such as one that a Raft leader sends to a follower that lags.
-   * All entries are dropped, and the next entry gets the index after the snapshot's. No append may be pending, and none
-   * may be started until the snapshot is saved.
+   * Allows an index above `lastIndex`, such as that of a snapshot which a Raft leader sends to a follower that lags.
+   * All entries are dropped, and the next entry gets the following index. While `saveSnapshot` skips ahead, no append
+   * may be started.
    * @defaultValue false
    */
   readonly skipAhead?: boolean;
+}
+
+/** Your state at one moment, as the function that you pass to `saveSnapshot` returns it. */
+export interface CapturedState {
+  /** The index of the last entry that you have applied to the state. The state must include every entry up to it. */
+  readonly index: number;
+  /**
+   * The state, in pieces of any size. The log reads and copies them all at once, before any writer can change the state.
+   * So they may come from a generator over your live state. An async iterable, such as a stream, needs `immutable`.
+   */
+  readonly pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+  /**
+   * Set this if the pieces come from something that no writer changes, such as a deep copy of the state or a finished
+   * file. The log then takes them only as fast as the disk does, so the snapshot need not fit in memory.
+   * @defaultValue false
+   */
+  readonly immutable?: boolean;
 }
 
 /** Options of `follow`. */
@@ -81,9 +110,22 @@ const PIECES = rule(
 );
 const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL, value: BYTES });
 const checkValueOptions = optionsCheck<ValueOptions>({ value: BYTES });
-const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ skipAhead: BOOLEAN });
+const checkSkipOptions = optionsCheck<SkipOptions>({ skipAhead: BOOLEAN });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
+const CAPTURE = rule(
+  'a function that returns your state and its index together, as in saveSnapshot(() => ({ index, pieces }))',
+  (value) => typeof value === 'function',
+);
+const CAPTURED = rule(
+  '{ index, pieces }, and not a promise, because the state could change before a promise resolves',
+  (value) => typeof value === 'object' && value !== null && !('then' in value),
+);
+const checkCaptured = optionsCheck<CapturedState>({
+  index: required(LAST_DROPPED),
+  pieces: required(PIECES),
+  immutable: BOOLEAN,
+});
 
 /**
  * A copy of an append's options. An append must make this copy before it validates its entries. Otherwise a getter in
@@ -94,6 +136,13 @@ interface Conditions {
   readonly at: number | undefined;
   readonly signal: AbortSignal | undefined;
   readonly attached: AttachedValue | undefined;
+}
+
+/** The state of a log after the changes that were called before a call of `saveSnapshot`. */
+interface SnapshotTurn {
+  readonly cuts: CutWatch;
+  /** Includes the entries that were not durable yet. */
+  readonly lastIndex: number;
 }
 
 /** Maximum number of logs in one directory; must equal `kMaxSublogs` in native/index/log_index.h. */
@@ -148,26 +197,59 @@ class WaitingReaders {
   }
 }
 
-/** Settles like `promise`, but rejects with ABORTED if `signal` is aborted first. This does not undo the append. */
-function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return promise;
-  return new Promise((resolve, reject) => {
-    const abort = (): void => {
-      const message = 'the caller stopped waiting; the append may still become durable';
-      reject(new ScriptoriumError('ABORTED', message, { cause: signal.reason }));
-    };
-    signal.addEventListener('abort', abort, { once: true });
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+let capturedResolve: Resolve;
+/**
+ * A promise executor that leaves `resolve` in `capturedResolve`. All appends share it, because creating a closure for
+ * each promise would cost as much as the promise itself.
+ */
+const captureResolve = (resolve: Resolve): void => {
+  capturedResolve = resolve;
+};
+
+/** Returns a replacement for `resolve`, and rejects with ABORTED if `signal` is aborted before that is called. */
+function orAborted(resolve: Resolve, signal: AbortSignal): Resolve {
+  const ignoreSignal = onAbort(signal, () => {
+    const message = 'the caller stopped waiting; the append may still become durable';
+    resolve(rejected(new ScriptoriumError('ABORTED', message, { cause: signal.reason })));
   });
+  return (index) => {
+    ignoreSignal();
+    resolve(index);
+  };
+}
+
+/** Copies the entries of an append that must wait, because the caller may reuse its buffers when the call returns. */
+function copied(entries: Entries): Entries {
+  if (ArrayBuffer.isView(entries)) return Buffer.from(entries);
+  return 'section' in entries ? { section: Buffer.from(entries.section) } : entries.map((entry) => Buffer.from(entry));
+}
+
+/** The parts that all logs of one directory share. */
+export interface SharedParts {
+  readonly journal: Journal;
+  readonly commit: TickCommit;
+  readonly queue: ChangeQueue;
+  readonly logLimit: LogCountLimit;
+  readonly reclaimer: Reclaimer;
 }
 
 /**
- * One numbered log of a `DurableLog`. Changes take effect in the order of the calls, whether or not they are awaited.
+ * One numbered log of a `DurableLog`.
+ *
+ * Changes take effect in the order of the calls, whether or not they are awaited, and the promises of appends resolve
+ * in that order. A change waits while the disk is behind; see `drained`.
+ *
+ * A log never has a hole. If an append, `setValue` or a truncation is refused, then so is every later one of this log
+ * that is called before the refused call has rejected. Those calls reject with EARLIER_FAILED, or with NO_SPACE if the
+ * disk is full. Two kinds of call are judged on their own if no other change of this log precedes them in their tick:
+ * an append with `at` behind an INDEX_TAKEN, and a truncation behind a NO_SPACE.
  */
 export class Sublog extends LogReader {
   readonly #log: LogState;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
+  readonly #queue: ChangeQueue;
+  readonly #order: ChangeOrder;
   readonly #logLimit: LogCountLimit;
   readonly #reclaimer: Reclaimer;
   readonly #readers = new WaitingReaders();
@@ -181,15 +263,20 @@ export class Sublog extends LogReader {
   #durableFirstIndex: number;
   /** True once this log counts towards the directory's limit on the number of logs. */
   #isCounted = false;
-  #isSavingSnapshot = false;
+  /** Resolves when the newest call of `saveSnapshot` has ended, with or without an error. */
+  #snapshotsEnded: Promise<unknown> = Promise.resolve();
+  /** The number of snapshots that were saved since the log was opened. */
+  #snapshotsSaved = 0;
 
   /** @internal */
-  constructor(sublog: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit, reclaimer: Reclaimer) {
+  constructor(sublog: number, { journal, commit, queue, logLimit, reclaimer }: SharedParts) {
     const log = new LogState(journal, sublog);
     super(log);
     this.#log = log;
     this.#journal = journal;
     this.#commit = commit;
+    this.#queue = queue;
+    this.#order = new ChangeOrder(queue, commit);
     this.#logLimit = logLimit;
     this.#reclaimer = reclaimer;
     this.#durableFirstIndex = log.firstIndex;
@@ -203,6 +290,7 @@ export class Sublog extends LogReader {
         if (kept > log.lastIndex) log.lastIndex = kept;
         this.#readers.wake();
       },
+      refused: (resolve, error) => this.#order.refuse(resolve, error),
     };
   }
 
@@ -210,48 +298,50 @@ export class Sublog extends LogReader {
    * Appends one entry of at most 1 MiB, and resolves with its index once it is durable. The bytes are copied before the
    * call returns.
    * @example const index = await log.append(Buffer.from('order 1'));
-   * @throws INDEX_TAKEN, TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED,
-   * BAD_OPTION, CLOSED. The error's `outcome` says whether the entry may still become durable.
+   * @throws INDEX_TAKEN, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND,
+   * ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the entry may still become durable.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
-    let conditions: Conditions | undefined;
+    // No append is `async`. A second promise would cost time, and would let a later append resolve before this one.
+    const promise = new Promise<number>(captureResolve);
+    const resolve = capturedResolve;
     try {
-      conditions = this.#readOptions(options);
+      const conditions = this.#readOptions(options);
       if (Array.isArray(bytes)) throw new ScriptoriumError('BAD_OPTION', 'append takes one entry; use appendBatch');
       checkEntry(bytes);
-      this.#checkConditions(conditions);
-      this.#countTowardsLimit();
+      this.#append(bytes, 1, ENTRY_HEADER_BYTES + bytes.length, conditions, resolve);
     } catch (refusal) {
-      return Promise.reject(refusal); // This method is not `async`, because that would cost a second promise.
+      this.#order.refuseInTurn(resolve, refusal);
     }
-    return orAborted(this.#commit.append(this.#appender, bytes, conditions?.attached), conditions?.signal);
+    return promise;
   }
 
   /**
    * Appends several entries atomically, and resolves with the index of the first. The entries must fit in 4 MiB,
    * including 56 bytes for the batch's header and 4 bytes for each entry.
    * @example const first = await log.appendBatch([Buffer.from('created'), Buffer.from('paid')], { at: 1 });
-   * @throws BAD_OPTION for an empty array; INDEX_TAKEN, TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED,
-   * DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
+   * @throws BAD_OPTION for an empty array; INDEX_TAKEN, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS,
+   * JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
-  async appendBatch(entries: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
-    const conditions = this.#readOptions(options);
-    const batch: readonly Uint8Array[] = Array.isArray(entries) ? [...entries] : [];
-    const count = batch.length;
-    if (count === 0) throw new ScriptoriumError('BAD_OPTION', 'a batch must be an array of at least one entry');
-    let bytes = 0;
-    for (const entry of batch) {
-      checkEntry(entry);
-      bytes += ENTRY_HEADER_BYTES + entry.length;
+  appendBatch(entries: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
+    const promise = new Promise<number>(captureResolve);
+    const resolve = capturedResolve;
+    try {
+      const conditions = this.#readOptions(options);
+      const batch: readonly Uint8Array[] = Array.isArray(entries) ? [...entries] : [];
+      if (batch.length === 0)
+        throw new ScriptoriumError('BAD_OPTION', 'a batch must be an array of at least one entry');
+      let bytes = 0;
+      for (const entry of batch) {
+        checkEntry(entry);
+        bytes += ENTRY_HEADER_BYTES + entry.length;
+      }
+      if (bytes > MAX_BATCH_BYTES - BATCH_HEADER_BYTES) throw tooLarge('a batch', bytes, MAX_BATCH_BYTES);
+      this.#append(batch, batch.length, bytes, conditions, resolve);
+    } catch (refusal) {
+      this.#order.refuseInTurn(resolve, refusal);
     }
-    this.#checkConditions(conditions);
-    if (bytes > MAX_BATCH_BYTES - BATCH_HEADER_BYTES) throw tooLarge('a batch', bytes, MAX_BATCH_BYTES);
-    this.#countTowardsLimit();
-    const last = await orAborted(
-      this.#commit.appendBatch(this.#appender, batch, bytes, conditions?.attached),
-      conditions?.signal,
-    );
-    return last - count + 1;
+    return promise;
   }
 
   /**
@@ -259,19 +349,47 @@ export class Sublog extends LogReader {
    * entry as a little-endian u32 length followed by its bytes. This is the fastest way to append small entries.
    * @example const first = await log.appendEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
    * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's; INDEX_TAKEN, TOO_LARGE,
-   * OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
+   * EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
-  async appendEncoded(records: Uint8Array, options?: AppendOptions): Promise<number> {
-    const conditions = this.#readOptions(options);
-    checkEncodedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);
-    const count = countEncoded(records);
-    this.#checkConditions(conditions);
-    this.#countTowardsLimit();
-    const last = await orAborted(
-      this.#commit.appendSection(this.#appender, records, count, conditions?.attached),
-      conditions?.signal,
-    );
-    return last - count + 1;
+  appendEncoded(records: Uint8Array, options?: AppendOptions): Promise<number> {
+    const promise = new Promise<number>(captureResolve);
+    const resolve = capturedResolve;
+    try {
+      const conditions = this.#readOptions(options);
+      checkEncodedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);
+      this.#append({ section: records }, countEncoded(records), records.length, conditions, resolve);
+    } catch (refusal) {
+      this.#order.refuseInTurn(resolve, refusal);
+    }
+    return promise;
+  }
+
+  /**
+   * True if a producer should await `drained` before it appends more: either `maxPendingBytes` are not durable yet, or
+   * a change was refused and has not rejected yet.
+   */
+  get needsDrain(): boolean {
+    return this.#queue.mustWait(1) || this.#order.isStopped;
+  }
+
+  /**
+   * Resolves when every earlier change has been passed to the disk, and there is room for more. An append that finds no
+   * room waits in memory, and only the caller can limit how many do. So a producer that does not await each append
+   * should await this method whenever `needsDrain` is true.
+   * @example
+   *   let last = Promise.resolve(0);
+   *   let hasFailed = false;
+   *   for await (const record of records) {
+   *     if (hasFailed) break;
+   *     last = log.append(record);
+   *     last.catch(() => (hasFailed = true));
+   *     if (log.needsDrain) await log.drained();
+   *   }
+   *   await last; // If the last append is durable, then all are.
+   * @throws EARLIER_FAILED or NO_SPACE if an earlier change of this log is refused; JOURNAL_FAILED, CLOSED.
+   */
+  drained(): Promise<void> {
+    return this.#order.change(null, () => () => undefined, 1);
   }
 
   /**
@@ -279,12 +397,17 @@ export class Sublog extends LogReader {
    * the entries, such as a Raft term. It may have at most 1 KiB, and all values of a directory at most 2 MiB together.
    * An empty array removes the value.
    * @example await log.setValue(Buffer.from('term 3'));
-   * @throws TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * @throws TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
-  async setValue(value: Uint8Array): Promise<void> {
-    checkArgument('value', value, BYTES);
-    this.#countTowardsLimit();
-    await this.#commit.apply([{ sublog: this.#log.sublog, value }], this.#attach({ value })?.onDurable);
+  setValue(value: Uint8Array): Promise<void> {
+    return this.#order.change(null, () => {
+      checkArgument('value', value, BYTES);
+      const attached = this.#attach({ value }) as AttachedValue;
+      return () => {
+        this.#countTowardsLimit();
+        return this.#commit.apply([{ sublog: this.#log.sublog, value: attached.value }], attached.onDurable);
+      };
+    });
   }
 
   /**
@@ -307,20 +430,30 @@ export class Sublog extends LogReader {
    * Drops the entries up to and including `index`, and resolves when that is durable. This works on a full disk too.
    * The disk space comes back in the background, in whole segment files.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
-   * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if it would leave a gap after the log's snapshot;
-   * NO_SPACE, JOURNAL_FAILED, CLOSED.
+   * @throws BEYOND_TAIL if `index` is above `lastIndex`, unless `skipAhead` is set; BAD_OPTION if it would leave a gap
+   * after a snapshot that is not empty; EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, CLOSED.
    */
-  async truncatePrefix(index: number): Promise<void> {
-    checkArgument('index', index, LAST_DROPPED);
+  truncatePrefix(index: number, options: SkipOptions = {}): Promise<void> {
+    return this.#order.change('shortage', () => {
+      checkArgument('index', index, LAST_DROPPED);
+      checkSkipOptions(options);
+      const { skipAhead = false } = options;
+      if (index > this.lastIndex && !skipAhead) throw beyondTail(index, this.lastIndex);
+      return () => this.#truncatePrefix(index, skipAhead);
+    });
+  }
+
+  #truncatePrefix(index: number, skipAhead: boolean): Promise<void> | undefined {
     const log = this.#log;
-    if (index > log.lastIndex) throw beyondTail(index, log.lastIndex);
-    if (this.#commit.refusal !== null) throw this.#commit.refusal;
-    if (index < this.#durableFirstIndex) return;
-    if (index >= log.firstIndex && log.snapshot !== null) {
+    if (index > log.lastIndex && !skipAhead) throw beyondTail(index, log.lastIndex); // An earlier call has cut the log.
+    if (index < this.#durableFirstIndex) return undefined;
+    // An empty snapshot holds no state that the dropped entries could be missing from.
+    if (index >= log.firstIndex && log.snapshot !== null && log.snapshot.bytes > 0) {
       const message = `the snapshot needs the entries from ${log.firstIndex} on; use \`saveSnapshot\` to drop them`;
       throw new ScriptoriumError('BAD_OPTION', message);
     }
-    await this.#dropThrough(Math.max(index, log.firstIndex - 1));
+    this.#countTowardsLimit();
+    return this.#dropThrough(Math.max(index, log.firstIndex - 1));
   }
 
   /**
@@ -329,13 +462,18 @@ export class Sublog extends LogReader {
    * removed too, but the promises of their appends still resolve.
    * @example await log.truncateSuffix(101); // lastIndex is now 100
    * @throws RANGE_GONE if `index` is below `firstIndex`; BEYOND_TAIL if it is above the index of the next append;
-   * TOO_LARGE, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
-  async truncateSuffix(index: number, options: ValueOptions = {}): Promise<void> {
-    checkArgument('index', index, INDEX);
-    checkValueOptions(options);
-    const attached = this.#attach(options);
-    this.#commit.submit();
+  truncateSuffix(index: number, options: ValueOptions = {}): Promise<void> {
+    return this.#order.change('shortage', () => {
+      checkArgument('index', index, INDEX);
+      checkValueOptions(options);
+      const attached = this.#attach(options);
+      return () => this.#truncateSuffix(index, attached);
+    });
+  }
+
+  #truncateSuffix(index: number, attached: AttachedValue | undefined): Promise<void> {
     const { sublog, nextIndex } = this.#appender;
     if (index > nextIndex) throw beyondTail(index, nextIndex - 1);
     this.#countTowardsLimit();
@@ -351,35 +489,68 @@ export class Sublog extends LogReader {
     this.#appender.nextIndex = index;
     if (index < nextIndex) this.#log.cut(index);
     this.#readers.wake();
-    await durable;
+    return durable;
   }
 
   /**
-   * Saves a snapshot. `pieces` must hold your state after the entry `index`. The pieces are streamed to the disk while
-   * appends continue. One atomic step then replaces the previous snapshot and drops the entries through `index`.
-   * Resolves when that step is durable. Reading the snapshot yields the same pieces, but splits those above 1 MiB.
-   * @example await log.saveSnapshot(log.lastIndex, [Buffer.from('3 orders')]);
-   * @throws Any error of `pieces`; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if `truncateSuffix` removes
-   * the entry `index`, or if the entry `index + 1` was already dropped; OVERLOADED while this log saves another
-   * snapshot; NO_SPACE, TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * Saves a snapshot of your state, drops the entries that it covers, and resolves when that is durable.
+   *
+   * The log calls `capture` once the earlier changes have settled and the code that awaited them has run. At any other
+   * moment, `lastIndex` may be ahead of your state, because many appends become durable at once and their callers
+   * continue one by one. `capture` returns the state together with the index of the last entry applied to it. The log
+   * copies the pieces at once, unless they are `immutable`, and writes them while appends continue.
+   * One atomic step then replaces the previous snapshot and
+   * drops the entries. Reading the snapshot yields the same pieces, but splits those above 1 MiB.
+   *
+   * Calls may overlap. A call waits for the earlier ones, and saves nothing if their snapshot is as new as its own
+   * would be.
+   * @example
+   *   const index = await log.append(Buffer.from(JSON.stringify([key, value])));
+   *   state.map.set(key, value);
+   *   state.index = index;
+   *   if (index - log.firstIndex >= 50)
+   *     await log.saveSnapshot(() => ({ index: state.index, pieces: [Buffer.from(JSON.stringify([...state.map]))] }));
+   * @throws Any error of `capture` or its pieces; BEYOND_TAIL if the index is above `lastIndex`; RANGE_GONE if
+   * `truncateSuffix` removes the entry at the index, or if the entry after it was already dropped; NO_SPACE, TOO_LARGE,
+   * TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
-  async saveSnapshot(
-    index: number,
-    pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-    options: SnapshotOptions = {},
-  ): Promise<void> {
-    checkArgument('index', index, LAST_DROPPED);
-    checkArgument('pieces', pieces, PIECES);
-    checkSnapshotOptions(options);
-    if (this.#isSavingSnapshot)
-      throw new ScriptoriumError('OVERLOADED', 'this log is saving another snapshot; wait until it is saved');
+  async saveSnapshot(capture: () => CapturedState, options: SkipOptions = {}): Promise<void> {
+    checkArgument('capture', capture, CAPTURE);
+    checkSkipOptions(options);
+    if (this.#queue.isClosed) throw this.#commit.refusal ?? closed();
+    const { skipAhead = false } = options;
+    const savedBefore = this.#snapshotsSaved;
+    const earlierSnapshots = this.#snapshotsEnded;
+    const turn = new Promise<SnapshotTurn>((resolve) =>
+      this.#queue.inTurn(0, () => resolve({ cuts: new CutWatch(this.#log), lastIndex: this.#appender.nextIndex - 1 })),
+    );
+    const earlierChanges = new Promise<void>((resolve) => this.#queue.afterEarlier(resolve));
+    const isCovered = (index: number): boolean => this.#snapshotsSaved > savedBefore && index < this.firstIndex;
+    const save = async (): Promise<void> => {
+      const [called] = await Promise.all([turn, earlierChanges, earlierSnapshots]);
+      if (!skipAhead && isCovered(called.lastIndex)) return;
+      // Appends may have resolved in this very tick. Their callers have all run before the next tick begins.
+      await new Promise<void>((resolve) => systemClock.soon(resolve));
+      if (this.#commit.refusal !== null) throw this.#commit.refusal;
+      const captured = capture();
+      checkArgument('the result of capture', captured, CAPTURED);
+      checkCaptured(captured);
+      if (!isCovered(captured.index)) await this.#writeSnapshot(captured, called, skipAhead);
+    };
+    const saved = save();
+    this.#snapshotsEnded = saved.catch(() => {});
+    await saved;
+  }
+
+  async #writeSnapshot(captured: CapturedState, called: SnapshotTurn, skipAhead: boolean): Promise<void> {
+    const { index } = captured;
+    const pieces = captured.immutable === true ? captured.pieces : copyPieces(captured.pieces);
     // The pieces are stored as the entries of a second, hidden log (see log-snapshots.ts).
     const hidden = snapshotSublog(this.#log.sublog);
-    const check = this.#snapshotCheck(index, options);
+    const check = this.#snapshotCheck(index, called, skipAhead);
     check();
     this.#countTowardsLimit();
     this.#logLimit.take(hidden);
-    this.#isSavingSnapshot = true;
     try {
       const stored = await writePieces(hidden, this.#journal.sublog(hidden).tail.index + 1, pieces, (batch) => {
         check();
@@ -387,12 +558,11 @@ export class Sublog extends LogReader {
       });
       check();
       await this.#dropThrough(index, stored);
+      this.#snapshotsSaved += 1;
     } catch (error) {
       void discardUnfinished(this.#journal, this.#commit, hidden);
       this.#reclaimer.dropped();
       throw error;
-    } finally {
-      this.#isSavingSnapshot = false;
     }
   }
 
@@ -400,14 +570,14 @@ export class Sublog extends LogReader {
    * Returns a function that throws if a snapshot cannot be saved at `index`. `saveSnapshot` calls that function
    * repeatedly, because the log may be truncated while the snapshot is being written.
    */
-  #snapshotCheck(index: number, { skipAhead = false }: SnapshotOptions): () => void {
+  #snapshotCheck(index: number, called: SnapshotTurn, skipAhead: boolean): () => void {
     const log = this.#log;
     const { lastIndex } = log;
-    const cuts = new CutWatch(log);
     return () => {
-      cuts.catchUp(index);
-      const maySkip = skipAhead && this.#appender.nextIndex === lastIndex + 1;
-      if (index > lastIndex && !maySkip) throw beyondTail(index, lastIndex);
+      called.cuts.catchUp(index);
+      // A skip must not drop an entry that was appended after `saveSnapshot` was called.
+      const hasNewEntries = this.#appender.nextIndex > Math.max(called.lastIndex + 1, log.firstIndex);
+      if (index > lastIndex && (!skipAhead || hasNewEntries)) throw beyondTail(index, lastIndex);
       if (index >= log.firstIndex - 1) return;
       const message = `a snapshot at ${index} would leave a gap: the log begins with ${log.firstIndex}`;
       throw new ScriptoriumError('RANGE_GONE', message);
@@ -428,7 +598,7 @@ export class Sublog extends LogReader {
     log.firstIndex = index + 1;
     if (index > log.lastIndex) {
       log.lastIndex = index;
-      this.#appender.nextIndex = index + 1;
+      this.#appender.nextIndex = Math.max(this.#appender.nextIndex, index + 1);
       this.#readers.wake();
     }
     assert(log.lastIndex < this.#appender.nextIndex, 'the next append follows the last visible entry');
@@ -455,17 +625,48 @@ export class Sublog extends LogReader {
     return { at: options.at, signal: options.signal, attached: this.#attach(options) };
   }
 
-  /** Throws if the next entry would not get the index `at`, or if the signal is aborted. */
-  #checkConditions(conditions: Conditions | undefined): void {
-    if (conditions === undefined) return;
-    // An append with a value needs a batch of its own, so submit the appends that are already collected.
-    if (conditions.attached !== undefined) this.#commit.submit();
+  /** Stages a validated append, or makes it wait for room. Throws if it is refused. */
+  #append(entries: Entries, count: number, bytes: number, conditions: Conditions | undefined, resolve: Resolve): void {
+    const exemption = this.#order.enter(conditions?.at === undefined ? null : 'index-taken');
+    if (conditions?.signal?.aborted === true)
+      throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended');
+    if (this.#order.mustWait(bytes, exemption))
+      this.#stageLater(copied(entries), count, bytes, conditions, exemption, resolve);
+    else {
+      this.#admit(count, bytes, conditions, exemption);
+      const settle = conditions?.signal === undefined ? resolve : orAborted(resolve, conditions.signal);
+      this.#commit.append(this.#appender, entries, count, bytes, settle, conditions?.attached);
+    }
+  }
+
+  #stageLater(
+    entries: Entries,
+    count: number,
+    bytes: number,
+    conditions: Conditions | undefined,
+    exemption: Exemption,
+    resolve: Resolve,
+  ): void {
+    const settle = conditions?.signal === undefined ? resolve : orAborted(resolve, conditions.signal);
+    this.#order.wait(bytes, settle, () => {
+      this.#admit(count, bytes, conditions, exemption);
+      this.#commit.append(this.#appender, entries, count, bytes, settle, conditions?.attached);
+    });
+  }
+
+  /** Throws unless an append whose turn has come may be staged. */
+  #admit(count: number, bytes: number, conditions: Conditions | undefined, exemption: Exemption): void {
+    this.#commit.prepare(bytes, conditions?.attached);
     const { nextIndex } = this.#appender;
-    const { at = nextIndex, signal } = conditions;
+    const at = conditions?.at ?? nextIndex;
+    // An index that is too high may be the result of an earlier refusal, which is then the reason to report.
+    if (at >= nextIndex) this.#order.check(exemption);
     if (at !== nextIndex)
       throw new ScriptoriumError('INDEX_TAKEN', `the next entry gets index ${nextIndex}, not ${at}`, { nextIndex });
-    if (signal?.aborted === true)
-      throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended');
+    // A log can run out of indexes, because the option `skipAhead` can move it to any index.
+    if (nextIndex + count > Number.MAX_SAFE_INTEGER)
+      throw new ScriptoriumError('TOO_LARGE', 'an entry would get an index above 2^53 - 2; use another log');
+    this.#countTowardsLimit();
   }
 
   /** Counts this log towards the directory's limit at its first write. Throws TOO_MANY_LOGS. */

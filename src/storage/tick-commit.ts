@@ -7,37 +7,39 @@
  * 3. Durable: the journal reports that the submitted buffer is on disk, and the append's promise resolves.
  *
  * Promises resolve in the order of the calls. Other changes, such as truncations, first submit the staged appends, so
- * they keep their place in that order.
+ * they keep their place in that order. What happens while too many bytes are pending, or after a refusal, is decided in
+ * change-order.ts.
  */
 
 import { ScriptoriumError } from '../base/errors.ts';
 import { assert } from '../core/assert.ts';
 import { MAX_BATCH_BYTES } from '../core/limits.ts';
+import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
-import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { Change, Journal } from './journal.ts';
 import { TERM } from './journal-types.ts';
 
-type Resolve = (index: number | Promise<never>) => void;
+/**
+ * Settles the promise of an append. Resolving with a rejected promise has the effect of `reject`, so each append stores
+ * only this one function.
+ */
+export type Resolve = (index: number | Promise<never>) => void;
 
-/** The log that an append belongs to. `durableThrough` is called just before the append's promise resolves. */
+/** The log that an append belongs to. */
 export interface AppendOwner {
+  /** Called just before the promise of an append resolves. */
   durableThrough(index: number): void;
+  /** Called for each staged append that the journal has refused, in order. The owner must reject its promise. */
+  refused(resolve: Resolve, error: Error): void;
 }
+
+/** What one append stores: one entry, several entries, or entries that are encoded already. */
+export type Entries = Uint8Array | readonly Uint8Array[] | { readonly section: Uint8Array };
 
 const INITIAL_SLOTS = 64;
 
-let capturedResolve: Resolve;
-/**
- * A promise executor that leaves `resolve` in `capturedResolve`. All appends share it, because creating a closure for
- * each promise would cost as much as the promise itself.
- */
-const captureResolve = (resolve: Resolve): void => {
-  capturedResolve = resolve;
-};
-
 /** Returns a rejected promise. An empty handler prevents an `unhandledRejection` event if no caller awaits it. */
-function rejected(error: Error): Promise<never> {
+export function rejected(error: unknown): Promise<never> {
   const rejection = Promise.reject(error);
   rejection.catch(() => {});
   return rejection;
@@ -47,7 +49,9 @@ function rejected(error: Error): Promise<never> {
 export class PendingAppends {
   #resolvers: (Resolve | null)[] = new Array<Resolve | null>(INITIAL_SLOTS).fill(null);
   #owners: (AppendOwner | null)[] = new Array<AppendOwner | null>(INITIAL_SLOTS).fill(null);
+  /** The index of each append's first entry, and the number of its entries. */
   #indexes = new Float64Array(INITIAL_SLOTS);
+  #counts = new Uint32Array(INITIAL_SLOTS);
   /**
    * Appends are numbered in the order of their calls. An append's number is its queue position, whose low bits select a
    * slot in the ring. `#head` is the position of the oldest pending append. `#tail` is the position of the next append.
@@ -60,16 +64,15 @@ export class PendingAppends {
     return this.#tail;
   }
 
-  /** Queues an append, and returns its promise, which will resolve with `index`. */
-  add(owner: AppendOwner, index: number): Promise<number> {
+  /** Queues an append of `count` entries. Its promise will resolve with `index`, the index of the first entry. */
+  add(owner: AppendOwner, index: number, count: number, resolve: Resolve): void {
     if (this.#tail - this.#head === this.#indexes.length) this.#grow();
-    const promise = new Promise<number>(captureResolve);
     const slot = this.#tail & (this.#indexes.length - 1);
-    this.#resolvers[slot] = capturedResolve;
+    this.#resolvers[slot] = resolve;
     this.#owners[slot] = owner;
     this.#indexes[slot] = index;
+    this.#counts[slot] = count;
     this.#tail += 1;
-    return promise;
   }
 
   /** Resolves and removes the appends before the queue position `place`, which have become durable. */
@@ -81,7 +84,7 @@ export class PendingAppends {
       const index = this.#indexes[slot] as number;
       const resolve = this.#resolvers[slot] as Resolve | null;
       this.#resolvers[slot] = null;
-      (this.#owners[slot] as AppendOwner).durableThrough(index);
+      (this.#owners[slot] as AppendOwner).durableThrough(index + (this.#counts[slot] as number) - 1);
       resolve?.(index);
     }
   }
@@ -101,19 +104,18 @@ export class PendingAppends {
     }
   }
 
-  /** Rejects and removes the appends from the queue position `place` on. */
-  rejectFrom(place: number, error: Error): void {
+  /** Removes the appends from the queue position `place` on, and returns those whose promises are not settled. */
+  removeFrom(place: number): { readonly owner: AppendOwner; readonly resolve: Resolve }[] {
     const mask = this.#indexes.length - 1;
-    const first = Math.max(place, this.#head);
-    if (first >= this.#tail) return;
-    // Resolving with a rejected promise has the effect of `reject`. So each append stores only its `resolve` function.
-    const rejection = rejected(error);
+    const first = Math.min(Math.max(place, this.#head), this.#tail);
+    const removed = [];
     for (let at = first; at < this.#tail; at += 1) {
-      const slot = at & mask;
-      this.#resolvers[slot]?.(rejection);
-      this.#resolvers[slot] = null;
+      const resolve = this.#resolvers[at & mask];
+      if (resolve) removed.push({ owner: this.#owners[at & mask] as AppendOwner, resolve });
+      this.#resolvers[at & mask] = null;
     }
     this.#tail = first;
+    return removed;
   }
 
   #grow(): void {
@@ -122,7 +124,9 @@ export class PendingAppends {
     const resolvers = new Array<Resolve | null>(wider + 1).fill(null);
     const owners = new Array<AppendOwner | null>(wider + 1).fill(null);
     const indexes = new Float64Array(wider + 1);
+    const counts = new Uint32Array(wider + 1);
     for (let at = this.#head; at < this.#tail; at += 1) {
+      counts[at & wider] = this.#counts[at & mask] as number;
       resolvers[at & wider] = this.#resolvers[at & mask] as Resolve;
       owners[at & wider] = this.#owners[at & mask] as AppendOwner;
       indexes[at & wider] = this.#indexes[at & mask] as number;
@@ -130,6 +134,7 @@ export class PendingAppends {
     this.#resolvers = resolvers;
     this.#owners = owners;
     this.#indexes = indexes;
+    this.#counts = counts;
   }
 }
 
@@ -163,7 +168,7 @@ interface Staged {
 
 /**
  * New metadata for a log (see `Sublog.setValue`), to be stored atomically with an append. Such an append needs a batch
- * of its own, so the caller must first call `TickCommit.submit` to submit whatever is already staged.
+ * of its own.
  */
 export interface AttachedValue {
   readonly value: Uint8Array;
@@ -179,7 +184,7 @@ export class TickCommit {
   readonly #stage = new BatchStage();
   readonly #pending = new PendingAppends();
   #staged: Staged[] = [];
-  /** Size of the staged entries, without the headers of their batches. */
+  /** Size of the staged batches. */
   #stagedBytes = 0;
   /** The queue position in `#pending` of the first staged append. */
   #stagedPlace = 0;
@@ -189,8 +194,10 @@ export class TickCommit {
   #isSubmitScheduled = false;
   /** The error for all further changes, once the journal has failed or was closed. */
   #refusal: ScriptoriumError | null = null;
-  /** Size of all entries that are staged or submitted, and not durable yet. */
+  /** Size of all batches that are staged or submitted, and not durable yet. */
   #pendingBytes = 0;
+  /** The write sequence number of the newest record that was reported to wait for disk space. */
+  #blockedThrough = 0;
   /** The two ends of a linked list of the submissions that are not durable yet. */
   #oldest: Submission | null = null;
   #newest: Submission | null = null;
@@ -209,40 +216,54 @@ export class TickCommit {
     return this.#refusal;
   }
 
-  /** Stages one entry. Resolves with its index once it is durable. */
-  append(appender: Appender, entry: Uint8Array, attached?: AttachedValue): Promise<number> {
-    const bytes = ENTRY_HEADER_BYTES + entry.length;
-    const refusal = this.#whyNotAdmitted(appender, 1, bytes);
-    if (refusal !== null) return Promise.reject(refusal);
-    this.#prepare(appender, bytes);
-    this.#stage.add(entry);
-    return this.#added(appender, 1, bytes, attached);
+  /**
+   * False while further appends should wait for the disk. A journal that has failed or waits for disk space makes no
+   * progress, so appends then go ahead and are refused.
+   */
+  get hasRoom(): boolean {
+    return this.#pendingBytes < this.#maxPendingBytes || this.#isBlocked || this.#refusal !== null;
   }
 
   /**
-   * Appends all entries to one batch, and resolves with the index of the last entry. `bytes` is the total size of the
-   * entries, including their headers.
+   * Submits what is staged, if the next append cannot join it. Call this before `append`, and then check that the log's
+   * earlier appends were not refused.
    */
-  appendBatch(
-    appender: Appender,
-    entries: readonly Uint8Array[],
-    bytes: number,
-    attached?: AttachedValue,
-  ): Promise<number> {
-    const refusal = this.#whyNotAdmitted(appender, entries.length, bytes);
-    if (refusal !== null) return Promise.reject(refusal);
-    this.#prepare(appender, bytes);
-    for (const entry of entries) this.#stage.add(entry);
-    return this.#added(appender, entries.length, bytes, attached);
+  prepare(bytes: number, attached: AttachedValue | undefined): void {
+    if (attached !== undefined || this.#stage.batchBytes + bytes > MAX_BATCH_BYTES) this.submit();
   }
 
-  /** Appends `count` encoded entries to one batch. Resolves with the index of the last. */
-  appendSection(appender: Appender, section: Uint8Array, count: number, attached?: AttachedValue): Promise<number> {
-    const refusal = this.#whyNotAdmitted(appender, count, section.length);
-    if (refusal !== null) return Promise.reject(refusal);
-    this.#prepare(appender, section.length);
-    this.#stage.addSection(section, count);
-    return this.#added(appender, count, section.length, attached);
+  /**
+   * Copies `count` entries into one batch. `bytes` is their total size, including their headers. Calls `resolve` with
+   * the index of the first entry once they are durable.
+   */
+  append(
+    appender: Appender,
+    entries: Entries,
+    count: number,
+    bytes: number,
+    resolve: Resolve,
+    attached?: AttachedValue,
+  ): void {
+    assert(this.#refusal === null, 'nothing is staged after the journal has failed or was closed');
+    if (this.#current !== appender) this.#beginBatch(appender);
+    if (ArrayBuffer.isView(entries)) this.#stage.add(entries);
+    else if (Array.isArray(entries)) for (const entry of entries) this.#stage.add(entry);
+    else this.#stage.addSection((entries as { section: Uint8Array }).section, count);
+    this.#pending.add(appender, appender.nextIndex, count, resolve);
+    appender.nextIndex += count;
+    assert(appender.nextIndex === this.#stage.nextIndex, 'staged entries have the indexes that their appends report');
+    this.#pendingBytes += bytes;
+    this.#stagedBytes += bytes;
+    const isLarge = this.#stage.byteLength >= SUBMIT_BYTES;
+    if (isLarge || attached !== undefined) this.submit(attached);
+    if (isLarge) this.#journal().flush();
+  }
+
+  /** Calls `callback` when the promises of all changes so far have been resolved or rejected, which may be now. */
+  afterSettled(callback: () => void): void {
+    this.submit();
+    if (this.#newest === null || this.#isBlocked) callback();
+    else this.whenDurable(this.#newest.writeSequence).then(callback, callback);
   }
 
   /**
@@ -267,12 +288,13 @@ export class TickCommit {
     });
   }
 
-  /** Passes the staged batches to the journal. If the journal refuses them, their appends are rejected. */
+  /** Passes the staged batches to the journal. If the journal refuses them, their owners are told. */
   submit(attached?: AttachedValue): void {
     if (this.#staged.length === 0) return;
     assert(this.#current !== null, 'staged batches end with an open batch');
     const place = this.#pending.place;
     this.#stage.close();
+    let refusal: Error | null = null;
     try {
       const { bytes, byteLength } = this.#stage;
       const writeSequence =
@@ -292,13 +314,16 @@ export class TickCommit {
         next: null,
       });
     } catch (error) {
-      this.#rejectStaged(error);
+      refusal = notExecuted(error);
     }
+    const refused = refusal === null ? [] : this.#unstage();
     this.#stage.clear();
     this.#staged = [];
     this.#stagedBytes = 0;
     this.#stagedPlace = this.#pending.place;
     this.#current = null;
+    // The owners are told last, because they call `submit` again.
+    for (const { owner, resolve } of refused) owner.refused(resolve, refusal as Error);
   }
 
   /** Called by the journal when all records through `writeSequence` are durable. Resolves their promises in order. */
@@ -320,6 +345,7 @@ export class TickCommit {
    * reject now. The outcome is `unknown`, because the records still become durable if space is freed.
    */
   rejectBlocked(shortage: ScriptoriumError): void {
+    this.#blockedThrough = this.#newest?.writeSequence ?? 0;
     const unknown = new ScriptoriumError(shortage.code, shortage.message, { cause: shortage, outcome: 'unknown' });
     for (let submission = this.#oldest; submission !== null; submission = submission.next) {
       this.#pending.abandonBefore(submission.place, unknown);
@@ -332,7 +358,8 @@ export class TickCommit {
   fail(error: ScriptoriumError): void {
     this.stop(new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'not-executed' }));
     const unknown = new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'unknown' });
-    this.#pending.rejectFrom(0, unknown);
+    const rejection = rejected(unknown);
+    for (const { resolve } of this.#pending.removeFrom(0)) resolve(rejection);
     for (let submission = this.#oldest; submission !== null; submission = submission.next) submission.settle?.(unknown);
     this.#oldest = null;
     this.#newest = null;
@@ -344,40 +371,21 @@ export class TickCommit {
     this.#refusal ??= refusal;
   }
 
-  /** Returns the error for an append of `count` entries with `bytes` in all; null if the append may be staged. */
-  #whyNotAdmitted({ nextIndex }: Appender, count: number, bytes: number): ScriptoriumError | null {
-    if (this.#refusal !== null) return this.#refusal;
-    // A log can run out of indexes, because `saveSnapshot` with the option `skipAhead` can move it to any index.
-    if (nextIndex + count > Number.MAX_SAFE_INTEGER)
-      return new ScriptoriumError('TOO_LARGE', 'an entry would get an index above 2^53 - 2; use another log');
-    if (this.#pendingBytes + bytes <= this.#maxPendingBytes) return null;
-    return new ScriptoriumError('OVERLOADED', 'writes waiting for the disk exceed maxPendingBytes');
+  /** True while records that were reported to wait for disk space are not durable. */
+  get #isBlocked(): boolean {
+    return this.#oldest !== null && this.#oldest.writeSequence <= this.#blockedThrough;
   }
 
-  /** Ensures that the open batch belongs to `appender` and has room for `bytes`, and that it will be submitted. */
-  #prepare(appender: Appender, bytes: number): void {
-    assert(this.#refusal === null, 'nothing is staged after the journal has failed or was closed');
-    if (this.#stage.batchBytes + bytes > MAX_BATCH_BYTES) this.submit();
-    if (this.#current === appender) return;
+  /** Opens a batch for `appender`, and ensures that it will be submitted. */
+  #beginBatch(appender: Appender): void {
     this.#stage.begin(appender.sublog, TERM, appender.nextIndex);
     this.#staged.push({ appender, firstIndex: appender.nextIndex });
     this.#current = appender;
+    this.#pendingBytes += BATCH_HEADER_BYTES;
+    this.#stagedBytes += BATCH_HEADER_BYTES;
     if (this.#isSubmitScheduled) return;
     this.#isSubmitScheduled = true;
     process.nextTick(this.#onEndOfTick);
-  }
-
-  /** Accounts for `count` entries that were just staged, and returns the promise of their append. */
-  #added(appender: Appender, count: number, bytes: number, attached: AttachedValue | undefined): Promise<number> {
-    appender.nextIndex += count;
-    assert(appender.nextIndex === this.#stage.nextIndex, 'staged entries have the indexes that their appends report');
-    this.#pendingBytes += bytes;
-    this.#stagedBytes += bytes;
-    const promise = this.#pending.add(appender, appender.nextIndex - 1);
-    const isLarge = this.#stage.byteLength >= SUBMIT_BYTES;
-    if (isLarge || attached !== undefined) this.submit(attached);
-    if (isLarge) this.#journal().flush();
-    return promise;
   }
 
   readonly #onEndOfTick = (): void => {
@@ -392,12 +400,12 @@ export class TickCommit {
     this.#newest = submission;
   }
 
-  /** Rejects the staged appends, because the journal refused them. Later appends reuse their indexes. */
-  #rejectStaged(error: unknown): void {
+  /** Takes back the staged appends, because the journal refused them. Later appends reuse their indexes. */
+  #unstage(): ReturnType<PendingAppends['removeFrom']> {
     for (const { appender, firstIndex } of this.#staged.reverse()) appender.nextIndex = firstIndex;
     assert(this.#pendingBytes >= this.#stagedBytes, 'refused appends were counted as pending');
     this.#pendingBytes -= this.#stagedBytes;
-    this.#pending.rejectFrom(this.#stagedPlace, notExecuted(error));
+    return this.#pending.removeFrom(this.#stagedPlace);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * The requests that store blobs on a scribe and read them back, and their replies. They are part of the client protocol
- * (client-protocol.ts). A blob is a data blob or an *object*, which is a snapshot or a bundle of code (objects.ts).
- * Blobs are sent in *pieces*: runs of blocks with their checksums (blob.ts).
+ * (client-protocol.ts). A blob is a data blob, an *object*, which is a snapshot or a bundle of code (objects.ts), or a
+ * chunk of snapshots (snapshot-index.ts). Blobs are sent in *pieces*: runs of blocks with their checksums (blob.ts).
  */
 
 import { BLOB_ID, MAX_PIECE_BLOCKS } from './blob.ts';
@@ -36,12 +36,12 @@ import {
   type Verification,
 } from './objects.ts';
 import { MAC, RANGES } from './read-token.ts';
-import type { Snapshot } from './snapshot.ts';
+import { CHUNK, CHUNKS, MAX_CHUNKS, type Snapshot } from './snapshot.ts';
 
 /** A bundle or a verified snapshot that a scribe has. */
 export interface ListedObject {
   readonly id: ObjectId;
-  /** False if the scribe knows of damage in it. */
+  /** False if the scribe knows of damage in it, or lacks an undamaged copy of one of its chunks. */
   readonly isWhole: boolean;
   /** For a bundle, the hash by which workers look up its code. Null for a snapshot. */
   readonly codeHash: string | null;
@@ -95,13 +95,14 @@ const notInHead = <Value>() =>
  */
 export const PIECE = { piece: notInHead<Uint8Array>(), hasHeadroom: notInHead<true | undefined>() };
 
-const NEW_BLOB = union(choice(['dataBlob', 'snapshot', 'bundle']), {
+const NEW_BLOB = union(choice(['dataBlob', 'snapshot', 'bundle', 'chunk']), {
   dataBlob: struct({
     id: u64,
     size: u32.refuse('a data blob beyond its limits', (size) => size === 0 || size > MAX_DATA_BLOB_BYTES),
   }),
   snapshot: struct({}),
   bundle: struct({}),
+  chunk: CHUNK,
 });
 /**
  * A data blob that a scribe has. `isWhole` is true if the scribe knows of no damage and no gap in its copy. `lastIndex`
@@ -128,13 +129,18 @@ export const BLOB_CALLS = {
   askReadTokenKey: struct({}),
   /** Reads ranges of data blobs with a read token. */
   readRanges: struct({ ranges: RANGES, mac: MAC }),
+  /**
+   * Asks the scribe to keep these chunks for the snapshot that is about to be uploaded on this link. The chunks that
+   * are uploaded on the link are pinned too. The pins end when that snapshot is stored, or when the link closes.
+   */
+  pinChunks: struct({ chunks: CHUNKS }),
   markObjectVerified: struct({ id: HASH, verification: VERIFICATION }),
   discardObject: struct({ id: HASH }),
   listObjects: struct({}),
   describeObject: struct({ id: HASH }),
   /**
-   * Waits until the scribe has durably assembled a data blob from bytes that it already has. `plan` is the committed
-   * log entry that tells it how.
+   * Only leaders of earlier builds send this, to wait until the scribe has assembled a data blob by the log entry
+   * `plan`. The scribe refuses with RANGE_GONE, and such a leader then uploads the bytes (decision 0158).
    */
   awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
   /**
@@ -172,6 +178,8 @@ export const BLOB_ANSWERS = {
   noted: struct({}),
   blobPiece: struct(PIECE),
   readTokenKey: struct({ key: bytes(u8) }),
+  /** For each chunk in `pinChunks`, whether the scribe has it and knows of no damage in it. */
+  pinnedChunks: struct({ areWhole: list(u16, flag, MAX_CHUNKS) }),
   objectList: struct({ objects: list(u16, LISTED_OBJECT) }),
   objectDescription: struct({ descriptor: DESCRIPTOR }),
   space: struct({ bytes: u64 }),

@@ -7,7 +7,7 @@
  * original writer computes these checksums, scribes store them, and the final reader verifies them, so they protect the
  * data from end to end.
  */
-import { sumBlocks } from '../base/addon/addon.ts';
+import { sumBlocks } from '../base/addon/portable.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { u32At } from './byte-reader.ts';
 import { ByteWriter, putU32 } from './byte-writer.ts';
@@ -25,7 +25,7 @@ export const MAX_PIECE_BLOCKS = 768;
  */
 export const STEP_BYTES = 128 * BLOB_BLOCK_BYTES;
 
-/** The number of a data blob, or the hash of a snapshot or a bundle. */
+/** The number of a data blob, or the hash of a snapshot, a bundle or a chunk. */
 export type BlobId = number | string;
 export const BLOB_ID = custom<BlobId>(
   (reader) => (reader.flag() ? HASH : u64).read(reader),

@@ -11,6 +11,12 @@ const MAX_HIGH_WORD = 2 ** 21;
  */
 const MAX_JOINED = 12;
 
+/**
+ * Buffer's method for decoding latin1, which works on any Uint8Array. Calling it directly avoids wrapping the bytes in a
+ * Buffer, which would take longer than decoding a short text.
+ */
+const { latin1Slice } = Buffer.prototype as { latin1Slice(start: number, end: number): string };
+
 /** The error BAD_FRAME, for bytes that do not follow their format. */
 export const badFrame = (why: string): ScriptoriumError => new ScriptoriumError('BAD_FRAME', `bad frame: ${why}`);
 
@@ -120,6 +126,12 @@ export class ByteReader {
     const text = length === 0 ? '' : textAt(this.#bytes, this.#advance(length), length);
     if (!pattern.test(text)) throw badFrame('a name with invalid characters or an invalid length');
     return text;
+  }
+
+  /** Reads a 32-bit length, then one character for each byte. */
+  latin1(): string {
+    const start = this.#advance(this.u32());
+    return latin1Slice.call(this.#bytes, start, this.#offset);
   }
 
   /** The next `length` bytes. */

@@ -3,10 +3,12 @@
  * and causes a RangeError.
  */
 
-import { crc32c } from '../base/addon/addon.ts';
+import { crc32c } from '../base/addon/portable.ts';
 import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
+/** Up to this length, a loop writes a text faster than `Buffer.write`. */
+const MAX_LOOPED_CHARACTERS = 32;
 
 /** Writes a little-endian u32 at `offset`. The caller must ensure that `bytes` has room for it. */
 export function putU32(bytes: Uint8Array, offset: number, value: number): void {
@@ -102,6 +104,14 @@ export class ByteWriter {
     for (let at = 0; at < value.length; at++) this.#bytes[offset + at] = value.charCodeAt(at);
   }
 
+  /** Writes a 32-bit length, then one byte for each character. No character may be above U+00FF. */
+  latin1(value: string): void {
+    this.u32(value.length);
+    const offset = this.#advance(value.length);
+    if (value.length > MAX_LOOPED_CHARACTERS) this.#bytes.write(value, offset, 'latin1');
+    else for (let at = 0; at < value.length; at++) this.#bytes[offset + at] = value.charCodeAt(at);
+  }
+
   /** Writes the bytes without a length before them. */
   raw(bytes: Uint8Array): void {
     const offset = this.#advance(bytes.length);
@@ -111,6 +121,11 @@ export class ByteWriter {
   /** Overwrites four bytes, for a length that was not known when they were written. */
   patchU32(offset: number, value: number): void {
     putU32(this.#bytes, offset, within(value, 0xffff_ffff));
+  }
+
+  /** Forgets all but the first `length` bytes. Later writes overwrite the forgotten bytes, also in views of them. */
+  truncate(length: number): void {
+    this.#length = within(length, this.#length);
   }
 
   /** The CRC32C of what was written from `start` on. */

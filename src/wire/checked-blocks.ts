@@ -57,8 +57,8 @@ export async function* encodeObject(parts: Blocks, sums: BlockSums): AsyncGenera
 }
 
 /**
- * A readable snapshot. Each call of `blocks` starts from the beginning. The iteration throws BAD_SNAPSHOT if the blocks
- * do not match the manifest.
+ * A readable snapshot. Each call of `blocks` starts from the beginning. The iteration throws BAD_SNAPSHOT or CORRUPT if
+ * the blocks do not match the manifest. For a chunked snapshot, they are the blocks of the content, not of the index.
  */
 export interface SnapshotSource {
   readonly snapshot: Snapshot;

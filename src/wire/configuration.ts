@@ -19,15 +19,21 @@
  *    version 5, with an archive and the list of its workers:
  *      u8 5; the fields of version 4, with an archive; u8 count (1 to 32)
  *      for each worker: its id; 16 bytes incarnation; u32 hash of its host's name
+ *    version 6, once there has been a named machine:
+ *      u8 6; a configuration of version 1 to 5; u32 number of the next shard; u8 count (0 to 64)
+ *      for each machine: its name; u32 first shard; u8 shards; u64 quota (0 = none); a set and its two quorum sizes
+ *    version 7, in another shard than shard 0, once its members have changed:
+ *      u8 7; a configuration of version 1 to 5; u64 index of the configuration of shard 0 that it follows
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
  * quorum sizes that allow two conflicting decisions.
  */
 
-import { MAX_ARCHIVE_WORKERS, MAX_SCRIBES } from '../core/limits.ts';
+import { MAX_ARCHIVE_WORKERS, MAX_SCRIBES, MAX_SHARD_NUMBER, MAX_SHARDS } from '../core/limits.ts';
 import type { MembershipChange, QuorumChoice } from '../core/membership.ts';
 import { whyNotQuorums } from '../core/quorum.ts';
-import type { ArchiveSetting, Configuration, Voters } from '../core/types.ts';
+import { MACHINE_NAME_PATTERN, whyNotMachine, withoutMachines } from '../core/shards.ts';
+import type { ArchiveSetting, Configuration, NamedMachine, Voters } from '../core/types.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import {
@@ -43,7 +49,9 @@ import {
   u8,
   u16,
   u32,
+  u64,
   union,
+  unlessZero,
 } from './codec.ts';
 import { ADDRESS, ENTRY_ID, ID, UUID } from './fields.ts';
 
@@ -52,6 +60,8 @@ const CHANGING_VERSION = 2;
 const QUORUMS_VERSION = 3;
 const ARCHIVE_VERSION = 4;
 const WORKERS_VERSION = 5;
+const MACHINES_VERSION = 6;
+const FOLLOWING_VERSION = 7;
 export const MAX_URL_BYTES = 1024;
 export const MAX_RETENTION_DAYS = 0xffff;
 const KEY_ID_PATTERN = /^[0-9a-f]{8,64}$/;
@@ -120,10 +130,35 @@ const ARCHIVE_WORKERS = list(u8, struct({ workerId: ID, incarnation: UUID, host:
   ({ length }) => length === 0,
 );
 
+const MACHINE_NAME = ascii(MACHINE_NAME_PATTERN);
+const QUOTA = unlessZero(u64);
+
+const MACHINE: Codec<NamedMachine> = struct({
+  name: MACHINE_NAME,
+  firstShard: u32,
+  shards: u8,
+  quotaBytes: QUOTA,
+  firstVoters: VOTERS,
+});
+
+const MACHINES = struct({ nextShard: u32, machines: list(u8, MACHINE, MAX_SHARDS) })
+  .refuse('a shard number out of range', ({ nextShard }) => nextShard < 2 || nextShard > MAX_SHARD_NUMBER + 1)
+  .refuse('a malformed machine', ({ machines }) => machines.some((machine) => whyNotMachine(machine) !== null))
+  .refuse('a machine listed twice', ({ machines }) => hasRepeats(machines.map(({ name }) => name)))
+  .refuse('too many shards', ({ machines }) => machines.reduce((sum, { shards }) => sum + shards, 0) > MAX_SHARDS)
+  .refuse('shard numbers that overlap or do not rise', ({ machines, nextShard }) =>
+    machines.some(
+      ({ firstShard, shards }, at) =>
+        firstShard === 0 || firstShard + shards > (machines[at + 1]?.firstShard ?? nextShard),
+    ),
+  );
+
 /** The lowest version that can hold this configuration. */
 export function configurationVersion(configuration: Configuration): number {
   const { quorums, outgoing, target, archive, hadArchive, wasRestored } = configuration;
   const second = outgoing ?? target;
+  if (configuration.nextShard !== undefined || configuration.machines !== undefined) return MACHINES_VERSION;
+  if (configuration.followedIndex !== undefined) return FOLLOWING_VERSION;
   if (archive !== undefined && configuration.archiveWorkers !== undefined) return WORKERS_VERSION;
   if (archive !== undefined || hadArchive === true || wasRestored === true) return ARCHIVE_VERSION;
   if (quorums !== undefined || second?.quorums !== undefined) return QUORUMS_VERSION;
@@ -136,6 +171,18 @@ function writeConfiguration(writer: ByteWriter, configuration: Configuration): v
   const which = second === undefined ? NOTHING : outgoing === undefined ? TARGET : OUTGOING;
   const version = configurationVersion(configuration);
   writer.u8(version);
+  if (version === MACHINES_VERSION) {
+    const { nextShard, machines = [] } = configuration;
+    if (nextShard === undefined) throw badFrame('named machines without the number of the next shard');
+    writeConfiguration(writer, withoutMachines(configuration));
+    MACHINES.write(writer, { nextShard, machines });
+    return;
+  }
+  if (version === FOLLOWING_VERSION) {
+    writeConfiguration(writer, withoutMachines(configuration));
+    writer.u64(configuration.followedIndex!);
+    return;
+  }
   if (version >= QUORUMS_VERSION) {
     VOTERS.write(writer, configuration);
     writer.u8(which);
@@ -158,6 +205,15 @@ function writeConfiguration(writer: ByteWriter, configuration: Configuration): v
  */
 function readConfiguration(reader: ByteReader, mayBeEmpty: boolean): Configuration {
   const version = reader.u8();
+  if (version < MACHINES_VERSION || version > FOLLOWING_VERSION)
+    return readWithoutMachines(reader, version, mayBeEmpty);
+  const configuration = readWithoutMachines(reader, reader.u8(), false);
+  if (version === FOLLOWING_VERSION) return { ...configuration, followedIndex: reader.u64() };
+  const { nextShard, machines } = MACHINES.read(reader);
+  return { ...configuration, ...(machines.length > 0 && { machines }), nextShard };
+}
+
+function readWithoutMachines(reader: ByteReader, version: number, mayBeEmpty: boolean): Configuration {
   if (version === STABLE_VERSION) return { scribes: (mayBeEmpty ? SET_OR_EMPTY : SET).read(reader) };
   if (version === QUORUMS_VERSION) return readWithQuorums(reader);
   if (version === ARCHIVE_VERSION) return readWithArchive(reader);
@@ -217,7 +273,18 @@ const QUORUM_CHOICE = union(choice(['nothing', 'majority', 'numbers']), {
     quorums === undefined || quorums === 'majority' ? { kind: quorums ?? 'nothing' } : { kind: 'numbers', quorums },
 );
 
-export const CHANGE: Codec<MembershipChange> = union(choice(['add', 'remove', 'replace', 'quorums', 'archive']), {
+const CHANGE_KIND = choice([
+  'add',
+  'remove',
+  'replace',
+  'quorums',
+  'archive',
+  'createMachine',
+  'deleteMachine',
+  'machineQuota',
+]);
+
+export const CHANGE: Codec<MembershipChange> = union(CHANGE_KIND, {
   add: struct({ member: MEMBER, quorums: QUORUM_CHOICE }),
   remove: struct({ scribeId: ID, quorums: QUORUM_CHOICE }),
   replace: struct({ scribeId: ID, member: MEMBER }),
@@ -228,4 +295,7 @@ export const CHANGE: Codec<MembershipChange> = union(choice(['add', 'remove', 'r
     ) as Codec<QuorumChoice>,
   }),
   archive: struct({ archive: ARCHIVE }),
+  createMachine: struct({ name: MACHINE_NAME, shards: u8, quotaBytes: QUOTA }),
+  deleteMachine: struct({ name: MACHINE_NAME, firstShard: u32 }),
+  machineQuota: struct({ name: MACHINE_NAME, quotaBytes: nullable(u64) }),
 });

@@ -16,11 +16,12 @@
  *    4 u32 headBytes: length of header and head
  *    8 u8  type      9 u8 flags = 0     10 u16 reserved = 0
  *   12 u32 frameBytes: length of the whole frame
- *   16 u64 sublog = 0
+ *   16 u64 sublog: the link's shard in a Hello or a Welcome, and 0 in every other frame
  *   24 head, up to headBytes; then the payload, up to frameBytes
  */
 
 import { crc32c } from '../base/addon/addon.ts';
+import { bufferView } from '../base/bytes.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { ByteReader, badFrame, u32At } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
@@ -90,6 +91,8 @@ export const FRAME_TYPES = {
   discardObject: 82,
   listObjects: 83,
   describeObject: 84,
+  pinChunks: 140,
+  pinnedChunks: 141,
   objectList: 87,
   objectDescription: 88,
   retainDataBlobs: 92,
@@ -168,6 +171,16 @@ export function finishHead(writer: ByteWriter, batchBytes = 0): void {
   writer.patchU32(0, writer.checksum(HEAD_BYTES_OFFSET));
 }
 
+/** Writes the shard into the header of a Hello or a Welcome. Call this before the frame is finished. */
+export function nameShard(writer: ByteWriter, shard: number): void {
+  writer.patchU32(SUBLOG_OFFSET, shard);
+}
+
+/** Returns the shard that the header names. `openFrame` must have verified the frame. */
+export const shardIn = (frame: Uint8Array): number => u32At(frame, SUBLOG_OFFSET);
+
+const mayNameShard = (type: number): boolean => type === FRAME_TYPES.hello || type === FRAME_TYPES.welcome;
+
 export function finishFrame(writer: ByteWriter): Uint8Array {
   finishHead(writer);
   return writer.written();
@@ -200,7 +213,7 @@ export function openFrame(frame: Uint8Array): OpenFrame {
   if (type > 0xff) throw badFrame('reserved bits are set');
   if (u32At(frame, FRAME_BYTES_OFFSET) !== frame.length)
     throw badFrame('its length differs from the length in its header');
-  if (u32At(frame, SUBLOG_OFFSET) !== 0 || u32At(frame, SUBLOG_OFFSET + 4) !== 0)
+  if ((shardIn(frame) !== 0 && !mayNameShard(type)) || u32At(frame, SUBLOG_OFFSET + 4) !== 0)
     throw badFrame('it names a sublog that this version does not support');
   return {
     type,
@@ -236,7 +249,7 @@ export function frameInPlace(head: Uint8Array, batch: Uint8Array): Uint8Array | 
   if (head.length > FRAME_HEADROOM_BYTES || batch !== free) return null;
   free = null;
   const start = batch.byteOffset - head.length;
-  const frame = Buffer.from(batch.buffer as ArrayBuffer, start, head.length + batch.length);
+  const frame = bufferView(batch.buffer, start, head.length + batch.length);
   frame.set(head);
   return frame;
 }

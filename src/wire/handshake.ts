@@ -1,14 +1,18 @@
 /**
  * The handshake that opens a link: the dialler sends a Hello, and the acceptor answers with a Welcome or a Refusal. The
- * handshake checks the cluster id, the identity and the protocol version (N06). These three frames are sent before a
- * version is agreed on, so their layout must never change.
+ * handshake checks the cluster id, the shard, the identity and the protocol version (N06). These three frames are sent
+ * before a version is agreed on, so their layout must never change.
+ *
+ * A link belongs to one shard, and no later frame names that shard. The Hello and the Welcome carry the shard in the
+ * header's field `sublog`. A build without shards refuses every frame in which that field is not 0, so such a build
+ * cannot mistake another shard's messages for those of its own log.
  */
 
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { badFrame } from './byte-reader.ts';
 import { type Codec, choice, nullable, prose, struct, type UnionOf, u16, type ValueOf } from './codec.ts';
 import { ERROR_CODE, ID, SERVER_ADDRESS, UUID } from './fields.ts';
-import { FRAME_TYPES, finishFrame, openFrame, readHead, startFrame } from './frame.ts';
+import { FRAME_TYPES, finishFrame, nameShard, openFrame, readHead, shardIn, startFrame } from './frame.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from './protocols.ts';
 
 /** The range of protocol versions that one side speaks, inclusive. */
@@ -59,20 +63,26 @@ const HANDSHAKE = {
 
 export type LinkIdentity = ValueOf<typeof IDENTITY>;
 export type LinkRole = LinkIdentity['role'];
-export type Hello = UnionOf<Pick<typeof HANDSHAKE, 'hello'>>;
-export type Welcome = UnionOf<Pick<typeof HANDSHAKE, 'welcome'>>;
+/** The shard of the link. Absent for shard 0. */
+type OfShard = { readonly shard?: number };
+export type Hello = UnionOf<Pick<typeof HANDSHAKE, 'hello'>> & OfShard;
+export type Welcome = UnionOf<Pick<typeof HANDSHAKE, 'welcome'>> & OfShard;
 export type Refusal = UnionOf<Pick<typeof HANDSHAKE, 'refusal'>>;
 
-export const hello = (clusterId: string, identity: LinkIdentity, protocolMin = PROTOCOL_MIN): Hello => ({
+const ofShard = (shard: number): OfShard => (shard === 0 ? {} : { shard });
+
+export const hello = (clusterId: string, identity: LinkIdentity, protocolMin = PROTOCOL_MIN, shard = 0): Hello => ({
   kind: 'hello',
   ...WINDOW,
   protocolMin,
   clusterId,
   identity,
+  ...ofShard(shard),
 });
 
 export function encodeHandshake(message: Hello | Welcome | Refusal): Uint8Array {
   const writer = startFrame(FRAME_TYPES[message.kind], CAPACITY);
+  if (message.kind !== 'refusal') nameShard(writer, message.shard ?? 0);
   writer.u32(MAGIC);
   (HANDSHAKE[message.kind] as Codec<unknown>).write(writer, message);
   return finishFrame(writer);
@@ -82,11 +92,11 @@ export function encodeHandshake(message: Hello | Welcome | Refusal): Uint8Array 
 export function decodeHandshake(frame: Uint8Array): Hello | Welcome | Refusal {
   const { type, head, batches } = openFrame(frame);
   if (batches.length > 0 || head.u32() !== MAGIC) throw badFrame('not a handshake');
-  return readHead(HANDSHAKE, 'handshake', type, head);
+  return { ...readHead(HANDSHAKE, 'handshake', type, head), ...ofShard(shardIn(frame)) };
 }
 
-/** Decides how the accepting side answers a Hello. `clusterId` and `identity` are that side's own. */
-export function answerHello(message: Hello, clusterId: string, identity: LinkIdentity): Welcome | Refusal {
+/** Decides how the accepting side answers a Hello. `clusterId`, `identity` and `shard` are that side's own. */
+export function answerHello(message: Hello, clusterId: string, identity: LinkIdentity, shard = 0): Welcome | Refusal {
   const protocol = commonProtocol(message, WINDOW);
   if (protocol === null) {
     const theirs = `${message.protocolMin} to ${message.protocolMax}`;
@@ -102,8 +112,10 @@ export function answerHello(message: Hello, clusterId: string, identity: LinkIde
       `you belong to cluster ${message.clusterId}, but this side belongs to ${clusterId}`,
     );
   }
+  const wanted = message.shard ?? 0;
+  if (wanted !== shard) return refusal('WRONG_SHARD', `${identity.role} ${identity.id} does not serve shard ${wanted}`);
   if (message.identity.key === identity.key) return refusal('HANDSHAKE_FAILED', 'a link to oneself');
-  return { kind: 'welcome', protocol, clusterId, identity };
+  return { kind: 'welcome', protocol, clusterId, identity, ...ofShard(shard) };
 }
 
 /** Checks the answer to the Hello `sent`. Returns the Welcome, or throws if the link must not be used. */
@@ -117,6 +129,10 @@ export function acceptAnswer(sent: Hello, answer: Hello | Welcome | Refusal): We
   if (answer.clusterId !== sent.clusterId && !anyCluster) {
     const message = `the other side belongs to cluster ${answer.clusterId}, but this side belongs to ${sent.clusterId}`;
     throw new ScriptoriumError('WRONG_CLUSTER', message);
+  }
+  if ((answer.shard ?? 0) !== (sent.shard ?? 0)) {
+    const message = `the other side serves shard ${answer.shard ?? 0}, but this side asked for shard ${sent.shard ?? 0}`;
+    throw new ScriptoriumError('WRONG_SHARD', message);
   }
   if (answer.identity.key === sent.identity.key) throw new ScriptoriumError('HANDSHAKE_FAILED', 'a link to oneself');
   return answer;

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { badFrame } from './byte-reader.ts';
 import { bytes, choice, custom, nullable, struct, tagged, u32, u64, type ValueOf } from './codec.ts';
 import { HASH } from './fields.ts';
-import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
+import { type Chunk, MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
 /** The SHA-256 of an object's descriptor, as 64 hex digits. */
 export type ObjectId = string;
@@ -66,10 +66,32 @@ export const isSameContent = (one: Totals, other: Totals): boolean =>
 
 export const idOf = (descriptor: Descriptor): ObjectId => sha256(DESCRIPTOR.encode(descriptor)).toString('hex');
 
-export function descriptorOf(snapshot: Snapshot): Descriptor {
-  const { blocks, bytes, digest } = snapshot;
-  return { kind: 'snapshot', blocks, bytes, digest, meta: MANIFEST.encode(snapshot) };
+export const totalsOf = ({ bytes, digest }: Chunk): Totals => ({
+  blocks: Math.ceil(bytes / SNAPSHOT_BLOCK_BYTES),
+  bytes,
+  digest,
+});
+
+/** Describes the blob that is stored under a snapshot's id: the whole content, or the index of a chunked snapshot. */
+export const ownBlobOf = ({ blocks, bytes, digest, chunked }: Snapshot): Totals =>
+  chunked === undefined ? { blocks, bytes, digest } : totalsOf({ bytes: chunked.indexBytes, digest });
+
+/** Returns the chunks that a snapshot names. A snapshot in one blob has none, and neither has a bundle (null). */
+export const chunksOf = (snapshot: Snapshot | null): readonly Chunk[] => snapshot?.chunked?.chunks ?? [];
+
+/** Returns the bytes that a scribe has to write for `snapshot` if it already has the snapshots `earlier`. */
+export function newBytesOf(snapshot: Snapshot, earlier: readonly Snapshot[]): number {
+  if (earlier.map(idOfSnapshot).includes(idOfSnapshot(snapshot))) return 0;
+  const known = new Set(earlier.flatMap(chunksOf).map(({ digest }) => digest));
+  const added = chunksOf(snapshot).filter(({ digest }) => !known.has(digest));
+  return added.reduce((sum, { bytes }) => sum + bytes, ownBlobOf(snapshot).bytes);
 }
+
+export const descriptorOf = (snapshot: Snapshot): Descriptor => ({
+  kind: 'snapshot',
+  ...ownBlobOf(snapshot),
+  meta: MANIFEST.encode(snapshot),
+});
 
 export const idOfSnapshot = (snapshot: Snapshot): ObjectId => idOf(descriptorOf(snapshot));
 

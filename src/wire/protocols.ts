@@ -7,6 +7,7 @@
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { type MembershipChange, withoutArchive } from '../core/membership.ts';
 import type { Message, ReadReply } from '../core/messages.ts';
+import { withoutMachines } from '../core/shards.ts';
 import type { Batch, Configuration } from '../core/types.ts';
 import { encodeConfigurationBatch, encodeNoopBatch } from './batch/batch.ts';
 import type { ClientReply, ClientRequest } from './client-protocol.ts';
@@ -16,9 +17,9 @@ import { manifestOf } from './objects.ts';
 import type { Snapshot } from './snapshot.ts';
 import { withWireStatusNames } from './status-names.ts';
 
-/** A build speaks its own protocol version and the previous one. Builds without a common version refuse each other. */
+/** A build speaks these protocol versions and all between them. Builds without a common version refuse each other. */
 export const PROTOCOL_MIN = 18;
-export const PROTOCOL_MAX = 19;
+export const PROTOCOL_MAX = 20;
 
 type Since<Key extends PropertyKey> = Readonly<Partial<Record<Key, number>>>;
 
@@ -37,6 +38,11 @@ export const SINCE: {
   readonly dryRunQueries: number;
   /** Bundles that have settings. An older worker computes a different hash for such a bundle, and refuses to run it. */
   readonly machineSettings: number;
+  /**
+   * Chunks, and manifests that name chunks. The first builds of protocol 19 lack them too, so a writer goes by
+   * `HostStatus.readsChunks`, and not by the protocol.
+   */
+  readonly chunks: number;
 } = {
   frames: {
     time: 19,
@@ -48,13 +54,23 @@ export const SINCE: {
     keepSettings: 19,
     askToJoin: 19,
     useReserve: 19,
+    pinChunks: 19,
+    pinnedChunks: 19,
   },
-  changes: { archive: 19 },
-  configurationVersions: { 4: 19, 5: 19 },
-  errors: { STORE_FAILED: 19, WRONG_KEY: 19 },
+  changes: { archive: 19, createMachine: 20, deleteMachine: 20, machineQuota: 20 },
+  configurationVersions: { 4: 19, 5: 19, 6: 20, 7: 20 },
+  errors: {
+    EARLIER_FAILED: 19,
+    STORE_FAILED: 19,
+    WRONG_KEY: 19,
+    CODE_DIFFERS: 19,
+    WRONG_SHARD: 20,
+    NO_SUCH_MACHINE: 20,
+  },
   restoreMarks: 19,
   dryRunQueries: 19,
   machineSettings: 19,
+  chunks: 19,
 };
 
 /** The oldest protocol with which a server can take part in a cluster that has this configuration. */
@@ -63,7 +79,8 @@ export const protocolOfConfiguration = (configuration: Configuration): number =>
 
 /** Returns the oldest protocol version that can carry this message and everything in it. */
 export function protocolOf(message: Message | ClientRequest | ClientReply): number {
-  return configurationsIn(message).reduce(
+  const snapshots = snapshotsIn(message);
+  return [...configurationsIn(message), ...snapshots.map((it) => it.configuration.configuration)].reduce(
     (newest, configuration) => Math.max(newest, protocolOfConfiguration(configuration)),
     Math.max(
       SINCE.frames[message.kind] ?? PROTOCOL_MIN,
@@ -71,6 +88,8 @@ export function protocolOf(message: Message | ClientRequest | ClientReply): numb
       (message.kind === 'failure' && SINCE.errors[message.code]) || PROTOCOL_MIN,
       message.kind === 'codeUpgrade' && message.query !== undefined ? SINCE.dryRunQueries : PROTOCOL_MIN,
       'dryRunResult' in message && message.dryRunResult !== undefined ? SINCE.dryRunQueries : PROTOCOL_MIN,
+      message.kind === 'beginBlob' && message.blob.kind === 'chunk' ? SINCE.chunks : PROTOCOL_MIN,
+      snapshots.some(({ chunked }) => chunked !== undefined) ? SINCE.chunks : PROTOCOL_MIN,
       'batches' in message && message.batches.some(({ restored }) => restored) ? SINCE.restoreMarks : PROTOCOL_MIN,
     ),
   );
@@ -84,20 +103,26 @@ function configurationsIn(message: Message | ClientRequest | ClientReply): reado
     case 'probeReply':
     case 'configurationNotice':
       return [message.configuration.configuration];
-    case 'snapshotDescription':
-      return ofSnapshot(message.snapshot);
-    case 'completeBlob':
-    case 'objectDescription':
-      return ofSnapshot(message.descriptor && manifestOf(message.descriptor));
-    case 'objectList':
-      return message.objects.flatMap(({ verified }) => ofSnapshot(verified?.snapshot ?? null));
     default:
       return [];
   }
 }
 
-const ofSnapshot = (snapshot: Snapshot | null): readonly Configuration[] =>
-  snapshot === null ? [] : [snapshot.configuration.configuration];
+function snapshotsIn(message: Message | ClientRequest | ClientReply): readonly Snapshot[] {
+  switch (message.kind) {
+    case 'snapshotDescription':
+      return [message.snapshot];
+    case 'completeBlob':
+    case 'objectDescription': {
+      const snapshot = message.descriptor && manifestOf(message.descriptor);
+      return snapshot === null ? [] : [snapshot];
+    }
+    case 'objectList':
+      return message.objects.flatMap(({ verified }) => verified?.snapshot ?? []);
+    default:
+      return [];
+  }
+}
 
 /** Returns a WRONG_PROTOCOL error if a link with this protocol version cannot carry the message, or else null. */
 export function whyTooNew(protocol: number, message: Message | ClientRequest | ClientReply): ScriptoriumError | null {
@@ -116,15 +141,21 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
  */
 export function entriesIn(protocol: number, reply: ReadReply): ReadReply {
   if (whyTooNew(protocol, reply) === null) return reply;
-  const batches = reply.batches.map((batch) => (batch.restored ? encodeNoopBatch(batch) : inOldestProtocol(batch)));
+  const batches = reply.batches.map((batch) => {
+    if (protocol > PROTOCOL_MIN) return withConfiguration(batch, withoutMachines);
+    return batch.restored ? encodeNoopBatch(batch) : inOldestProtocol(batch);
+  });
   return { ...reply, batches };
 }
 
 /** Returns the batch without the configuration fields that were added after PROTOCOL_MIN. */
-export function inOldestProtocol(batch: Batch): Batch {
+const inOldestProtocol = (batch: Batch): Batch =>
+  withConfiguration(batch, (configuration) => withoutMachines(withoutArchive(configuration)));
+
+function withConfiguration(batch: Batch, rewrite: (configuration: Configuration) => Configuration): Batch {
   const { term, firstIndex, timestampMillis, configuration } = batch;
   if (configuration === undefined) return batch;
-  return encodeConfigurationBatch({ term, firstIndex, timestampMillis }, withoutArchive(configuration));
+  return encodeConfigurationBatch({ term, firstIndex, timestampMillis }, rewrite(configuration));
 }
 
 /**

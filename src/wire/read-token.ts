@@ -8,6 +8,7 @@ import { createHmac } from 'node:crypto';
 import { MAX_SCRIBES } from '../core/limits.ts';
 import type { DataBlobRange } from '../core/types.ts';
 import { blocksOfAll, MAX_PIECE_BLOCKS } from './blob.ts';
+import { ByteReader } from './byte-reader.ts';
 import { bytes, type Codec, list, struct, u8, u16, type ValueOf } from './codec.ts';
 import { blocksTouchedBy, DATA_BLOB_RANGE, MAX_DATA_BLOB_BYTES } from './data-blob.ts';
 import { ADDRESS } from './fields.ts';
@@ -34,6 +35,9 @@ export const READ_TOKEN = struct({
 });
 
 export type ReadToken = ValueOf<typeof READ_TOKEN>;
+
+/** Returns how many ranges an encoded token has, without decoding the rest of the token. */
+export const rangeCountOf = (readToken: Uint8Array): number => new ByteReader(readToken).u16();
 
 export const macOf = (key: Uint8Array, encodedRanges: Uint8Array): Uint8Array =>
   createHmac('sha256', key).update(encodedRanges).digest();

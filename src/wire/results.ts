@@ -9,6 +9,8 @@
  *   gets this status. The bytes begin with a u64, which is the log index at which the call first took effect.
  * - 4: the command was not applied, because its session has expired.
  */
+import { bufferView } from '../base/bytes.ts';
+import { isUnpinned, unpinned } from '../base/unpinned.ts';
 import { ByteReader, badFrame, u32At } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 
@@ -24,6 +26,8 @@ export interface CommandResult {
 
 const HEADER_BYTES = 5;
 const INDEX_BYTES = 8;
+/** `unpinned` lets a piece of this size keep no more memory alive than a piece of one byte. */
+const WINDOW_BYTES = 2048;
 export const RESULT_STATUS = { failed: 1, repeated: 2, expired: 4 } as const;
 
 export function encodeResults(results: readonly CommandResult[]): Uint8Array {
@@ -67,25 +71,44 @@ export function decodeResults(section: Uint8Array, count: number): CommandResult
  */
 export class ResultReader {
   readonly #section: Uint8Array;
+  readonly #isBuffer: boolean;
+  readonly #unpins: boolean;
   #offset = 0;
+  /**
+   * Results are views of a *window*, which holds the bytes of the section up to `#windowEnd`. The byte at an offset of the
+   * section is at that offset plus `#shift` in `#memory`.
+   */
+  #memory: ArrayBufferLike | null = null;
+  #shift = 0;
+  #windowEnd = 0;
   failed = false;
   isExpired = false;
   repeatedFrom: number | null = null;
 
-  constructor(section: Uint8Array) {
+  /**
+   * @param unpins - True if the results go to callers who may keep them (base/unpinned.ts). A large section is then copied
+   * in small windows, which costs much less than a copy of each result.
+   */
+  constructor(section: Uint8Array, unpins = false) {
     this.#section = section;
+    this.#isBuffer = section instanceof Buffer;
+    this.#unpins = unpins;
   }
 
   get isAtEnd(): boolean {
     return this.#offset === this.#section.length;
   }
 
-  /** Returns the bytes of the next result, as a view. Throws BAD_FRAME if the result is malformed. */
+  /** Returns the bytes of the next result, as a Buffer if the section is one. Throws BAD_FRAME if they are malformed. */
   next(): Uint8Array {
     const start = this.#offset;
-    this.#offset = endOfResult(this.#section, start);
+    const end = endOfResult(this.#section, start);
+    this.#offset = end;
+    if (end > this.#windowEnd) this.#moveWindow(start + HEADER_BYTES, end);
     const status = this.#section[start] as number;
-    const bytes = this.#section.subarray(start + HEADER_BYTES, this.#offset);
+    const at = this.#shift + start + HEADER_BYTES;
+    const length = end - start - HEADER_BYTES;
+    const bytes = this.#isBuffer ? bufferView(this.#memory!, at, length) : new Uint8Array(this.#memory!, at, length);
     this.isExpired = status === RESULT_STATUS.expired;
     this.failed = this.isExpired || (status & RESULT_STATUS.failed) !== 0;
     this.repeatedFrom = null;
@@ -93,6 +116,16 @@ export class ResultReader {
     if (bytes.length < INDEX_BYTES) throw badFrame('the result of a repeated call has no log index');
     this.repeatedFrom = new ByteReader(bytes).u64();
     return bytes.subarray(INDEX_BYTES);
+  }
+
+  /** Makes a window that begins at the offset `start` of the section, and reaches at least to `end`. */
+  #moveWindow(start: number, end: number): void {
+    const section = this.#section;
+    const isCopied = this.#unpins && !isUnpinned(section.buffer);
+    this.#windowEnd = isCopied ? Math.min(section.length, Math.max(end, start + WINDOW_BYTES)) : section.length;
+    const window = isCopied ? unpinned(section.subarray(start, this.#windowEnd)) : section;
+    this.#memory = window.buffer;
+    this.#shift = window.byteOffset - (isCopied ? start : 0);
   }
 }
 

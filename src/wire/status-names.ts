@@ -20,9 +20,13 @@ const RENAMED_FIELDS = [
   { within: ['archive', 'progress', 'scrub'], wire: 'lostPacks', code: 'lostDataBlobs' },
 ] as const;
 
-/** Returns a copy of `value` with one field renamed. A peer may send any JSON, so `value` may have any shape. */
+/**
+ * Returns a copy of `value` with one field renamed, or `value` itself if it lacks the first key on the way to that
+ * field. A peer may send any JSON, so `value` may have any shape.
+ */
 function renameField(value: unknown, [step, ...rest]: readonly string[], from: string, to: string): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  if (step !== '*' && !Object.hasOwn(value, step ?? from)) return value;
   return Object.fromEntries(
     Object.entries(value).map(([key, field]) => {
       if (step === undefined) return [key === from ? to : key, field];

@@ -15,6 +15,7 @@ const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name
 const GIVEN = `
 import { Client, type ClusterFile, committedCommands, isScriptoriumError } from 'scriptorium';
 import { type AdminServer, readClusterFile, ScriptoriumError, serveAdmin, type WorkerNode } from 'scriptorium';
+import { deleteMachine, listMachines, setMachineQuota, shardOf } from 'scriptorium';
 import { planRollback, rollBack, serveStreams, startWorker, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
@@ -23,19 +24,24 @@ declare const socket: import('node:net').Socket, engine: Engine;
 declare const client: Client, worker: WorkerNode, cluster: ClusterFile, admin: AdminServer;
 declare const node: import('scriptorium').EmbeddedNode, server: import('node:http').Server;
 declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
+declare const reply: { code(status: number): { header(name: string, value: number): unknown } };
+declare const records: AsyncIterable<Uint8Array>, key: string, value: number;
+declare const state: { map: Map<string, number>; index: number };
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
 
 /** The same for the examples of typed state machines, in which `cluster` is a test cluster. */
 const GIVEN_TYPED = `
+import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import { buildMachine, Client, type EmbeddedNode, startNode } from 'scriptorium';
-import { defineMachine, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
-import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing';
+import { defineMachine, deliveriesOf, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
+import { checkMachine, type TestCluster, testCluster, testMachine, testMachines } from 'scriptorium/testing';
 import { z } from 'zod';
 import seats, { default as machine, default as version2 } from './seats.js';
 declare const client: Client, node: EmbeddedNode<typeof seats>, exportOrders: (options: object) => Promise<void>;
 declare const registry: import('scriptorium').MetricsRegistry, isOperator: () => boolean;
+declare const startNewConsumer: () => void;
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
 

@@ -10,6 +10,7 @@ import { type TestContext, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
 import { Client, startWorker } from '../../src/index.ts';
+import { NamedLogs } from '../../src/logs.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
@@ -109,7 +110,8 @@ test('a node with a secret', async (context) => {
 test('a cluster with a cluster file and certificates for its id keeps its data and its ids when it is given peers', async (context) => {
   const cluster = await startCluster({ workers: 1, tls: true });
   context.after(() => cluster.end());
-  const { address } = cluster.workers[0]!;
+  const { address, redis } = cluster.workers[0]!;
+  const machines = ['--resp', redis, '--serve', 'news=scriptorium/logs'];
   const client = { workers: [address], tls: cluster.tls! };
   assert.equal(await increment(client), 1);
   await cluster.stop();
@@ -118,10 +120,17 @@ test('a cluster with a cluster file and certificates for its id keeps its data a
   const restart = async (id: string, ...args: string[]) => cluster.processes.set(id, await ServerProcess.start(args));
   await Promise.all([
     ...cluster.scribes.map((it) => restart(it.id, 'scribe', '--dir', it.directory, '--listen', it.address, ...peers)),
-    restart('w1', 'worker', '--listen', address, '--tls', join(cluster.directory, 'w1', 'tls'), ...peers),
+    restart('w1', 'worker', '--listen', address, '--tls', join(cluster.directory, 'w1', 'tls'), ...peers, ...machines),
   ]);
   assert.equal(await increment(client), 2);
   assert.deepEqual(await untilMembers([...peers, '--tls', cluster.tls!], 3), ['a', 'b', 'c']);
+
+  await context.test("a named machine is served with the worker's certificate", async () => {
+    await using caller = await Client.connect(client);
+    const news = await until('the machine', () => caller.machine('news').catch(() => undefined), LONG.deadlineMillis);
+    await news.shards[0]!.ready(LONG);
+    await new NamedLogs(news, LONG).log('sales').append(Buffer.from('one'));
+  });
 });
 
 test('scribes with certificates from `certificate` form a cluster, and a spare waits until it is needed', async (context) => {

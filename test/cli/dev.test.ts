@@ -14,6 +14,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
 import { Client } from '../../src/index.ts';
+import { NamedLogs } from '../../src/logs.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
 import type { OverviewText } from '../../src/ops/operator/monitor/overview-text.ts';
@@ -387,5 +388,45 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
     await startDev();
     await says(TAKEN);
     assert.equal(await answer(), 'first 41');
+  });
+});
+
+test('dev runs named machines', { timeout: 240_000 }, async (context) => {
+  const folder = temporaryDirectory();
+  const basePort = await reservePortBlock();
+  writeFileSync(join(folder, 'counter.ts'), counter('./label.js'));
+  writeFileSync(join(folder, 'label.ts'), label('first'));
+  const dev = start(
+    ...['dev', '--dir', join(folder, 'data'), '--base-port', `${basePort}`, '--json'],
+    ...['--scribe-count', '1', '--worker-count', '1', '--election-timeout-millis', '5000'],
+    ...['--serve', `counter=${join(folder, 'counter.ts')},quota=1GiB`],
+    ...['--serve', 'logs=scriptorium/logs,shards=2', '--http-machine', 'logs'],
+  );
+  const closed = once(dev, 'close');
+  context.after(() => dev.kill('SIGTERM') && closed);
+  const notes = on(createInterface({ input: dev.stderr! }), 'line');
+  const [worker] = JSON.parse(await firstLine(dev)).workers;
+  await using client = await Client.connect({ workers: [worker.client] });
+  const patient = { deadlineMillis: 120_000 };
+
+  await context.test("the worker's HTTP port keeps each log in the shard of its name", async () => {
+    const logs = await client.machine('logs', patient);
+    assert.notEqual(logs.shard('a'), logs.shard('d'));
+    for (const name of ['a', 'd']) {
+      const request = { method: 'PUT', headers: { 'content-type': 'text/plain' }, body: name };
+      const create = async () => (await fetch(`http://${worker.http}/v1/stream/${name}`, request)).ok || undefined;
+      await until(`the stream ${name}`, create, patient.deadlineMillis);
+      const texts = [];
+      for await (const { bytes } of new NamedLogs(logs.shard(name), patient).log(name).read())
+        texts.push(Buffer.from(bytes).toString());
+      assert.deepEqual(texts, [name]);
+    }
+  });
+
+  await context.test('a saved file is deployed to its machine', async () => {
+    writeFileSync(join(folder, 'label.ts'), label('second'));
+    while (!TAKEN.test((await notes.next()).value[0]));
+    const [shard] = (await client.machine('counter', patient)).shards;
+    assert.equal(Buffer.from(await shard!.read(Buffer.alloc(0), patient)).toString(), 'second 0');
   });
 });

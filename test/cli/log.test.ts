@@ -57,6 +57,7 @@ test('log trim refuses an unknown log, an index beyond the end, and unread recor
     peers: [],
     secretFile: undefined,
     previousSecretFile: undefined,
+    shard: undefined,
   };
   await withLogs(settings, async (logs) => {
     await logs.log('copy').setCursor('mailer', 5);
@@ -91,6 +92,7 @@ test('log retry sends a listed dead letter back to its group', async () => {
       peers: [],
       secretFile: undefined,
       previousSecretFile: undefined,
+      shard: undefined,
     },
     async (logs) => {
       const group = logs.log('numbers').group('last', { from: 100_000, maxDeliveries: 1, deadLetter: 'failed' });

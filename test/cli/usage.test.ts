@@ -30,8 +30,8 @@ describe('usage', () => {
     const listed = stdout.slice(stdout.indexOf('Run:'), stdout.indexOf('Help:')).match(/^(?: {2})?\S+/gm)!;
     assert.equal(
       listed.map((word) => word.trim()).join(' '),
-      'Run: dev node build scribe worker fleet Data: call state log timers Watch: status top check inspect verify Measure: bench tune stress probe-disk ' +
-        'Change: members snapshot archive redis certificate token replay upgrade-code rollback Rescue: init repair skip release unsafe-recover',
+      'Run: dev node build scribe worker fleet Data: call state log timers deliveries Watch: status top check inspect verify Measure: bench tune stress probe-disk ' +
+        'Change: members machines snapshot archive redis certificate token replay upgrade-code rollback Rescue: init repair skip release unsafe-recover',
     );
     assert.match(stdout, /Exit codes: 0 done/);
   });

@@ -23,6 +23,13 @@ test('every package that binding.gyp requires is a dependency in package.json', 
   for (const [, name = ''] of required) assert.ok(Object.hasOwn(dependencies, name), name);
 });
 
+test('the addon coerces no JavaScript value, because that fails in a thread that is being terminated', () => {
+  const folder = join(ROOT, 'native', 'addon');
+  const coerces = (name: string): boolean =>
+    /\.To(Boolean|Number|String|Object)\(\)/.test(readFileSync(join(folder, name), 'utf8'));
+  assert.deepEqual(readdirSync(folder).filter(coerces), []);
+});
+
 test('every disk fault (S01 to S57) and protocol fault (P01 to P39) appears in the name of a test', () => {
   const named = faultsInTestNames([join(ROOT, 'test'), join(ROOT, 'native', 'test')]);
   const codes = (letter: string, length: number): string[] =>

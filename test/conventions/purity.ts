@@ -8,7 +8,12 @@ import { join } from 'node:path';
 import { blankCommentsAndStrings } from './scan.ts';
 
 /** The files that may read a clock: the servers' clock, the addon that it reads, and the clock of typed machines. */
-const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'base/addon/addon.ts', 'apps/typed/guards/clock.ts'];
+const CLOCK_FILES: readonly string[] = [
+  'base/clock.ts',
+  'base/addon/addon.ts',
+  'base/addon/portable.ts',
+  'apps/typed/guards/clock.ts',
+];
 const RANDOM_FILES: readonly string[] = ['base/random.ts'];
 /** Tools and browsers watch or disturb real processes from outside, so they may read clocks and draw random numbers. */
 const OUTSIDE_OF_SERVERS: readonly string[] = ['tools/', 'ops/web/browser/'];

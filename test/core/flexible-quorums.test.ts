@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { PeerKey } from '../../src/core/messages.ts';
 import type { Quorums } from '../../src/core/types.ts';
-import { at, Bench, batch, configuration, sent } from './worker/bench.ts';
+import { at, Bench, batch, configuration, SHOWN_LEADER, sent } from './worker/bench.ts';
 
 const A = 'scribe:a' as const;
 const B = 'scribe:b' as const;
@@ -81,7 +81,7 @@ describe('quorums that are not majorities', () => {
       made.receive(from, {
         kind: 'leaderGone',
         turn: 0,
-        answer: { ...made.probeAnswer(0, at(2, 1)), configuration: logged },
+        answer: { ...made.probeAnswer(0, at(2, 1)), configuration: logged, leader: SHOWN_LEADER },
       });
     assert.deepEqual(
       [gone(A), gone(B)].map((effects) => sent(effects, 'vote').length),

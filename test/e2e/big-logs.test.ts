@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -28,8 +28,10 @@ const RECORD_BYTES = 4096;
 const RECORDS = 10 * Math.max(1, Math.round((GIBIBYTES * 1024 * MIB) / LOGS / RECORD_BYTES / 10));
 const SIZE = Math.ceil((GIBIBYTES * 1024 * MIB) / LOGS / RECORDS);
 const OLD_LOG_BYTES = budget(8, 1024) * MIB;
-/** See docs/operating/log-retention.md. In a small run, the log between two snapshots takes at most four segments. */
-const LOG_BOUND_BYTES = budget(64 * MIB, 2 * DEFAULT_SNAPSHOT_LOG_BYTES);
+/** The size of the records that are left after trimming. */
+const LEFT_BYTES = LOGS * (RECORDS / 10) * SIZE;
+/** In a small run, a snapshot is due after this much log. */
+const SNAPSHOT_LOG_BYTES = SMALL_SEGMENTS.segmentBytes;
 const SETTLE_SECONDS = 120 + 60 * GIBIBYTES;
 const deadlineMillis = 120_000;
 
@@ -38,10 +40,48 @@ const IN_PROPORTION = {
   scribes: 1,
   format: SMALL_SEGMENTS,
   workerFlags: [
-    ...['--snapshot-log-mib', '16', '--retain-log-mib', '0', '--retain-log-hours', '0'],
+    ...['--snapshot-log-mib', `${SNAPSHOT_LOG_BYTES / MIB}`, '--retain-log-mib', '0', '--retain-log-hours', '0'],
     ...['--flushing', JSON.stringify({ flushBytes: 2 * MIB, flushMillis: 2000 })],
   ],
 };
+
+/** What a scribe stores, in bytes. */
+interface Usage {
+  /** The files that hold the records of named logs. */
+  dataBlobs: number;
+  /** The journal's segments that are in use. */
+  segments: number;
+  /** The journal's free segments. */
+  freeSegments: number;
+  /** The file that holds room for the next snapshot and for compaction. */
+  reserve: number;
+  /** Snapshots, and a few small files of metadata. */
+  snapshots: number;
+  /** All of the above. */
+  total: number;
+  /** The log entries after the newest snapshot, which lie in the segments. */
+  logSinceSnapshot: number;
+}
+
+/**
+ * What a scribe may use after trimming. A soak has one limit for all files; see docs/operating/log-retention.md.
+ *
+ * In a small run, the other files are far larger than the records, and their size depends on when the last snapshot
+ * happened to be taken. A limit for their sum would hide data blobs that were not freed, so each kind has its own.
+ */
+const LIMITS = budget<Partial<Usage>>(
+  {
+    dataBlobs: 2 * LEFT_BYTES,
+    logSinceSnapshot: SNAPSHOT_LOG_BYTES,
+    // That much log can touch three segments, and the next segment is made in advance.
+    segments: 4 * SMALL_SEGMENTS.segmentBytes,
+    // One snapshot is kept. It holds the records that were not flushed yet: 4 MiB, and one more record of each log.
+    snapshots: 16 * MIB,
+    // Room for a snapshot, which is at most one segment, and for a copy of the data blobs.
+    reserve: SMALL_SEGMENTS.segmentBytes + 2 * LEFT_BYTES,
+  },
+  { total: 2 * LEFT_BYTES + 2 * DEFAULT_SNAPSHOT_LOG_BYTES },
+);
 
 let cluster: Cluster;
 
@@ -82,29 +122,52 @@ async function withLogs(workers: readonly string[], use: (logs: NamedLogs) => Pr
   await use(new NamedLogs(client, { deadlineMillis }));
 }
 
-/** Returns the disk space of the scribe that uses the most. */
-function scribeBytes(): number {
-  // The six free segments that a journal may keep would hide all data blobs of a small run.
-  const command = `du -sk ${budget('--exclude=spare-*', '')} "$0" 2>&-; true`;
-  // `du` fails if a file is deleted while it counts.
-  const du = (directory: string): string => execFileSync('sh', ['-c', command, directory]).toString();
-  return Math.max(...cluster.scribes.map(({ directory }) => 1024 * Number.parseInt(du(directory), 10)));
+function kindOf(path: string): keyof Usage {
+  if (/^blobs\/[\da-f]{16}\.|^kept-/.test(path)) return 'dataBlobs';
+  if (path.startsWith('segment-')) return 'segments';
+  if (path.startsWith('spare-')) return 'freeSegments';
+  return path === 'blobs/RESERVE' ? 'reserve' : 'snapshots';
 }
 
+async function usageOf({ id, directory }: Cluster['scribes'][number]): Promise<Usage> {
+  const logSinceSnapshot = (await cluster.scribeStatus(id))?.logBytesSinceSnapshot ?? Number.NaN;
+  const usage = { total: 0, dataBlobs: 0, segments: 0, freeSegments: 0, reserve: 0, snapshots: 0, logSinceSnapshot };
+  for (const path of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    // The scribe may delete a file at any moment.
+    const bytes = statSync(join(directory, path), { throwIfNoEntry: false })?.size ?? 0;
+    usage[kindOf(path)] += bytes;
+    usage.total += bytes;
+  }
+  return usage;
+}
+
+const isWithinLimits = (usage: Usage): boolean =>
+  Object.entries(LIMITS).every(([kind, limit]) => usage[kind as keyof Usage] <= limit);
+
+const listed = (usage: Partial<Usage>): string =>
+  Object.entries(usage)
+    .map(([kind, bytes]) => `${kind} ${mib(bytes)}`)
+    .join(', ');
+
 async function trim(logs: NamedLogs): Promise<void> {
-  const before = scribeBytes();
+  const measure = (): Promise<Usage[]> => Promise.all(cluster.scribes.map(usageOf));
+  const before = await measure();
   const start = performance.now();
   await each(LOGS, 1000, (number) => logs.log(nameOf(number)).truncatePrefix(0.9 * RECORDS));
-  const left = LOGS * (RECORDS / 10) * SIZE;
-  const bound = 2 * left + LOG_BOUND_BYTES;
   const dataBlobBytes = async (): Promise<number> =>
     logsStats(await cluster.workerStatus((await cluster.leader()).id))?.storage?.dataBlobBytes ?? Number.NaN;
-  const isSettled = async (): Promise<boolean> => (await dataBlobBytes()) <= 2 * left && scribeBytes() <= bound;
+  const isSettled = async (): Promise<boolean> =>
+    (await dataBlobBytes()) <= 2 * LEFT_BYTES && (await measure()).every(isWithinLimits);
   let hasSettled = false;
   while (!hasSettled && secondsSince(start) < SETTLE_SECONDS) hasSettled = await pause(1000).then(isSettled);
-  const sizes = `${mib(before)} → ${mib(scribeBytes())}, ${mib(await dataBlobBytes())} of them data blobs`;
-  const outcome = `${sizes}, for ${mib(left)} left (bar: ${mib(bound)}), in ${secondsSince(start).toFixed(0)} s`;
-  console.log(`a scribe after trimming nine tenths: ${outcome}`);
+  const outcome = [
+    `${secondsSince(start).toFixed(0)} s after trimming nine tenths, ${mib(LEFT_BYTES)} of records are left`,
+    `the leader counts ${mib(await dataBlobBytes())} of data blobs`,
+    ...before.map((usage) => `a scribe before: ${listed(usage)}`),
+    ...(await measure()).map((usage) => `a scribe after: ${listed(usage)}`),
+    `limits: ${listed(LIMITS)}`,
+  ].join('\n  ');
+  console.log(outcome);
   assert.ok(hasSettled, outcome);
   await each(LOGS, 64, (number) => verify(logs, number, 0.9 * RECORDS + 1));
 }

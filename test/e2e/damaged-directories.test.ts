@@ -21,6 +21,14 @@ const SECTOR_BYTES = 512;
 /** A value of this size makes a block of more than one sector. */
 const LONG_VALUE_BYTES = 6_000;
 
+/** Waits until the scribe has the leader's whole log on its disk. An acknowledgement says that only of a majority. */
+const caughtUp = (cluster: Cluster, id: string): Promise<true> =>
+  until(`${id} to catch up`, async () => {
+    const leader = await cluster.workerStatus((await cluster.leader()).id);
+    const scribe = await cluster.scribeStatus(id);
+    return leader !== undefined && scribe !== undefined && scribe.durableIndex >= leader.tailIndex ? true : undefined;
+  });
+
 describe('a scribe whose directory is wrong or damaged', () => {
   let cluster: Cluster;
   let redis: RedisClient;
@@ -52,13 +60,6 @@ describe('a scribe whose directory is wrong or damaged', () => {
     await cluster.startScribe(id);
   };
 
-  const caughtUp = (id: string): Promise<true> =>
-    until(`${id} to catch up`, async () => {
-      const leader = await cluster.workerStatus((await cluster.leader()).id);
-      const scribe = await cluster.scribeStatus(id);
-      return leader !== undefined && scribe !== undefined && scribe.durableIndex >= leader.tailIndex ? true : undefined;
-    });
-
   before(async () => {
     cluster = await startCluster({ workers: 1, format: SMALL_SEGMENTS });
     redis = await RedisClient.connect((await cluster.leader()).redis);
@@ -81,7 +82,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
       assert.deepEqual(snapshot(directoryOf('a')), found);
       await write(WRITES);
     });
-    await caughtUp('a');
+    await caughtUp(cluster, 'a');
   });
 
   test('refuses the directory of another cluster in its place, naming both (S04)', async () => {
@@ -101,7 +102,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
         await write(WRITES);
       },
     );
-    await caughtUp('a');
+    await caughtUp(cluster, 'a');
   });
 
   test('refuses a flipped bit in the middle of its log, names the position, and changes no file (S08, S09)', async () => {
@@ -123,11 +124,13 @@ describe('a scribe whose directory is wrong or damaged', () => {
       assert.deepEqual(snapshot(directoryOf('b')), found);
       await write(WRITES);
     });
-    await caughtUp('b');
+    await caughtUp(cluster, 'b');
   });
 
   test('recovers from a torn tail after all servers lost power, and catches up from the others (S06)', async () => {
     assert.equal(await redis.call('SET', 'long', 'x'.repeat(LONG_VALUE_BYTES)), 'OK');
+    // `c` must have the block that is torn below, and a majority must keep the value without `c`.
+    await Promise.all(cluster.scribes.map(({ id }) => caughtUp(cluster, id)));
     const servers = [...cluster.scribes, ...cluster.workers];
     await Promise.all(servers.map(({ id }) => cluster.process(id).killHard()));
 
@@ -143,7 +146,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
     assert.ok(report.tornBytes > 0);
 
     await cluster.startAll();
-    await caughtUp('c');
+    await caughtUp(cluster, 'c');
     // Without `a`, every write needs the recovered scribe.
     await cluster.process('a').killHard();
     redis = await RedisClient.connect((await cluster.leader()).redis);
@@ -176,7 +179,12 @@ describe('a cluster with bit rot on its disks', () => {
   /** The file and offset of a byte in the middle of the value of the `position`th long batch. */
   const placeIn = async (id: string, position: number): Promise<Place> => {
     const { segments, blocks } = await inspect(directoryOf(id));
-    const block = blocks.filter(({ contentBytes }) => contentBytes > VALUE_BYTES)[position]!;
+    const long = blocks.filter(({ contentBytes }) => contentBytes > VALUE_BYTES);
+    assert.ok(
+      long.slice(0, position + 1).every(({ contentBytes }) => contentBytes < 2 * VALUE_BYTES),
+      `each value has a block of its own on ${id}`,
+    );
+    const block = long[position]!;
     const { name } = segments.find(({ number }) => number === block.segment)!;
     return { file: join(directoryOf(id), name), offset: block.offset + (VALUE_BYTES >> 1) };
   };
@@ -203,7 +211,11 @@ describe('a cluster with bit rot on its disks', () => {
     cluster = await startCluster({ workers: 1, format: SMALL_SEGMENTS });
     const redis = await RedisClient.connect((await cluster.leader()).redis);
     const value = 'x'.repeat(VALUE_BYTES);
-    for (let key = 0; key < VALUES; key += 1) assert.equal(await redis.call('SET', `key:${key}`, value), 'OK');
+    for (let key = 0; key < VALUES; key += 1) {
+      assert.equal(await redis.call('SET', `key:${key}`, value), 'OK');
+      // A scribe that lags writes several values in one block. A position would then mean another entry on that scribe.
+      await Promise.all(cluster.scribes.map(({ id }) => caughtUp(cluster, id)));
+    }
     redis.close();
   });
   after(async () => {

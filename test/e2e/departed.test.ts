@@ -49,7 +49,13 @@ async function onlyWhoStays(address: string, key: string, begin: () => unknown, 
 async function cases(context: TestContext, cluster: Cluster): Promise<void> {
   for (const role of ['leader', 'learner'] as const) {
     await context.test(`the ${role} answers a client that has only half-closed its connection`, async () => {
-      const socket = connect(splitAddress((await roles(cluster))[role].redis)).end(`INCR half-${role}\r\n`);
+      const { redis } = (await roles(cluster))[role];
+      // A new leader needs a moment until its Redis server takes clients. In that moment it rightly refuses a client
+      // that may have left, so an ordinary client first waits until the worker serves.
+      const ordinary = await RedisClient.connect(redis);
+      assert.equal(await ordinary.call('INCR', `open-${role}`), 1);
+      ordinary.close();
+      const socket = connect(splitAddress(redis)).end(`INCR half-${role}\r\n`);
       assert.equal(`${Buffer.concat(await socket.toArray())}`, ':1\r\n');
     });
     await context.test(`a frozen ${role} drops the requests of departed clients when it resumes`, async () => {

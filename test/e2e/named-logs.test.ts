@@ -57,6 +57,21 @@ test('C01: exactly one of several writers wins each index of a named log, also w
     assert.deepEqual(followed, written);
   }));
 
+test('a burst of appends keeps its order when the leader is killed in the middle of it', () =>
+  withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
+    await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
+    const log = new NamedLogs(client, { deadlineMillis }).log('import');
+    const leader = cluster.process((await cluster.leader()).id);
+    const record = Buffer.alloc(300_000);
+    const appends = Array.from({ length: RECORDS }, () => log.append(record));
+    await appends[0];
+    await leader.killHard();
+    assert.deepEqual(
+      await Promise.all(appends),
+      appends.map((_, at) => at + 1),
+    );
+  }));
+
 // A consumer group in a real cluster, whose leader dies while consumers work and wait.
 
 const JOBS = 60;

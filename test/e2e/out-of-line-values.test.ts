@@ -38,8 +38,8 @@ const connect = ({ workers }: Cluster) => Client.connect({ workers: workers.map(
 const recordOf = ({ name }: NamedLog, index: number): Buffer => Buffer.alloc(MIB, `${name}#${index};`);
 const dropLog = ({ clusterFile }: Cluster): string[] => ['snapshot', 'take', '--compact', '--cluster', clusterFile];
 
-async function fill(logs: readonly NamedLog[], records: number): Promise<void> {
-  for (let at = 1; at <= records; at++) for (const log of logs) await log.append(recordOf(log, at), { at });
+async function fill(logs: readonly NamedLog[], last: number, first = 1): Promise<void> {
+  for (let at = first; at <= last; at++) for (const log of logs) await log.append(recordOf(log, at), { at });
 }
 
 /** Resolves with the number of records. */
@@ -164,28 +164,38 @@ for (const fault of budget(['power cut'], ['power cut', 'kill']))
           NamedLog,
           NamedLog,
         ];
-        const sizes = (pattern: RegExp): number[] => sizesIn(cluster.scribes[0]!.directory, pattern);
+        const { directory } = cluster.scribes[0]!;
+        const sizes = (pattern: RegExp): number[] => sizesIn(directory, pattern);
+        const copies = (): string[] =>
+          readdirSync(join(directory, 'blobs')).filter((name) => /^\d{16}\.blob$/.test(name));
         const kept = (): number => sizes(/^kept-/).filter((bytes) => bytes > 0).length;
         const failAt = async (step: string, isReached: () => boolean): Promise<void> => {
           await until(step, () => isReached() || undefined);
           await (fault === 'kill' ? cluster.process('a').killHard() : cluster.losePower(['a'], 0.5));
           await cluster.startScribe('a');
         };
-        await Promise.all([fill([stays, goes], 16), failAt('a marked segment', () => sizes(/^kept-/).length > 1)]);
+        // A fault that tears a write ends its segment early, and the scribe compacts such a sparse segment as soon as
+        // it is kept. A segment holds 15 records. So 22 records around the fault and 16 after it always fill two
+        // segments, and leave at most 8 records in any other segment.
+        await Promise.all([fill([stays, goes], 11), failAt('a marked segment', () => sizes(/^kept-/).length > 1)]);
+        await fill([stays, goes], 19, 12);
         cluster.setSyncMillis(60); // so that each step lasts long enough to be seen
         await Promise.all([scriptorium(...dropLog(cluster)), failAt('an index', () => sizes(/\.index$/).length > 0)]);
         await until('a snapshot', async () => (await scriptorium(...dropLog(cluster))).code === 0 || undefined);
         await failAt('a kept segment', () => kept() > 0);
-        assert.equal(await checkRecords(goes), 16);
-        await until('both segments to be kept', () => kept() === 2 || undefined);
+        assert.equal(await checkRecords(goes), 19);
+        await until('the sparse segments to be compacted', () => kept() <= 2 || undefined);
+        const earlierCopies = new Set(copies());
+        const newCopies = (): number => copies().filter((name) => !earlierCopies.has(name)).length;
         await goes.delete();
-        await failAt('the first copy to be written', () =>
-          sizes(/\.unfinished$|^\d{16}\.blob$/).some((bytes) => bytes >= MIB),
+        await failAt(
+          'the first copy to be written',
+          () => sizes(/\.unfinished$/).some((bytes) => bytes >= MIB) || newCopies() > 0,
         );
-        await failAt('some copies', () => sizes(/^\d{16}\.blob$/).length > 2);
+        await failAt('some copies', () => newCopies() > 2);
         await failAt('a deleted segment', () => kept() < 2);
         await until('the end of compaction', () => kept() === 0 || undefined);
-        assert.equal(await checkRecords(stays), 16);
+        assert.equal(await checkRecords(stays), 19);
       }),
   );
 

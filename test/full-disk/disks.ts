@@ -11,7 +11,7 @@ export const SEGMENT_BYTES = 16 * MEBIBYTE;
 /** Mounts an empty ext4 file system until the test ends. */
 export function smallDisk(context: TestContext, mebibytes: number): LoopDisk {
   const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), mebibytes);
-  // A scribe that has stopped writes nothing more, but a read that was under way keeps its file open for up to a second.
+  // A stopped scribe has closed its blobs, but a background job may still be listing a folder for a moment.
   context.after(() => until('the files on the disk to be closed', () => disk.removeIfUnused() || undefined));
   return disk;
 }

@@ -76,7 +76,10 @@ class Directory implements AsyncDisposable {
   /** Replaces the oldest `count` records of a log by a snapshot. Resolves with undefined if the disk is full. */
   async snapshot(model: ModelLog, count: number, bytes: number): Promise<true | undefined> {
     const state = Buffer.alloc(bytes, `state of ${model.name} at ${model.firstIndex + count};`);
-    if (!(await fits(this.#logOf(model).saveSnapshot(model.firstIndex + count - 1, [state])))) return undefined;
+    if (
+      !(await fits(this.#logOf(model).saveSnapshot(() => ({ index: model.firstIndex + count - 1, pieces: [state] }))))
+    )
+      return undefined;
     model.firstIndex += count;
     this.#snapshots.set(model, state);
     return true;

@@ -3,6 +3,8 @@ import type { Send } from '../../src/core/effects.ts';
 
 export const linksThrough = (send: (one: Send) => void) => ({
   sendAll: (sends: readonly Send[]): void => sends.forEach((one) => void send(one)),
+  cork: (): void => {},
+  uncork: (): void => {},
   awaitQuorum(): void {},
   heldMillisOf: (): number => 0,
 });

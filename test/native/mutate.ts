@@ -40,7 +40,14 @@ export async function compile(...given: readonly string[]): Promise<void> {
 export async function addonWith(patch: RulePatch, folder: string): Promise<string> {
   mkdirSync(join(folder, 'link'));
   writeFileSync(join(folder, 'link/fast_path.cc'), ruleWith(patch));
-  const objects = objectsOf('units/addon', 'units/formats', 'units/journal', 'addon/addon_values', 'addon/tcp_counts');
+  const objects = objectsOf(
+    'units/addon',
+    'units/formats',
+    'units/journal',
+    'units/reads',
+    'addon/addon_values',
+    'addon/tcp_counts',
+  );
   const addon = join(folder, 'scriptorium.node');
   await compile('-shared', `-I${folder}`, join(ROOT, 'native/units/link.cc'), ...objects, '-o', addon);
   return addon;

@@ -1,6 +1,6 @@
 /**
- * Runs the C++ tests of the journal again under sanitizers, with fewer cases. One build finds invalid memory accesses,
- * leaks and undefined behaviour; outside of a soak it runs only two programs. The other build finds data races in the
+ * Runs the C++ tests again under sanitizers, with fewer cases. One build finds invalid memory accesses,
+ * leaks and undefined behaviour; outside of a soak it runs only three programs. The other build finds data races in the
  * programs that use threads.
  */
 
@@ -17,13 +17,13 @@ const FEWER = {
   OPTIMIZE: budget('0', '1'),
   ASAN_OPTIONS: 'quarantine_size_mb=16:max_malloc_fill_size=0',
 };
-const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test', 'fast_path_thread_test'];
+const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test', 'fast_path_thread_test', 'read_server_test'];
 
 const modes = [
   {
     mode: 'address',
     finds: 'memory errors or undefined behaviour',
-    names: budget(['journal_test', 'fault_test'], programsOf('test')),
+    names: budget(['journal_test', 'fault_test', 'read_server_test'], programsOf('test')),
   },
   { mode: 'thread', finds: 'data races', names: WITH_THREADS },
 ] as const;

@@ -3,13 +3,35 @@ import assert from 'node:assert/strict';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { type ConnectionOptions, connect } from 'node:tls';
-import { asksForWorker, isNativeHello } from '../../src/net/first-bytes.ts';
+import { destinationOf, isNativeHello } from '../../src/net/first-bytes.ts';
 import { newKey, upgradeRequest } from '../../src/net/links/transport/upgrade.ts';
 
 const helloOf = (options: ConnectionOptions): Promise<Buffer> =>
   new Promise((write) => connect({ ...options, socket: new Duplex({ read() {}, write }) }));
 
 const request = (address: string): Buffer => Buffer.from(upgradeRequest(address, newKey(), true));
+
+function asksForWorker(first: Buffer): boolean | undefined {
+  const destination = destinationOf(first);
+  return destination && destination.role === 'worker';
+}
+
+test('the first bytes name the shard, and no part of them names another shard', async () => {
+  const cases = [
+    [await helloOf({ ALPNProtocols: ['scriptorium-worker/12'] }), 'worker', 12],
+    [await helloOf({ ALPNProtocols: ['scriptorium-scribe/12'] }), 'scribe', 12],
+    [await helloOf({ ALPNProtocols: ['scriptorium-native/4294967295'] }), 'scribe', 2 ** 32 - 1],
+    [await helloOf({ servername: 'scriptorium-worker', ALPNProtocols: ['scriptorium-native/7'] }), 'scribe', 7],
+    [await helloOf({ ALPNProtocols: ['scriptorium-worker/-1'] }), 'scribe', 0],
+    [Buffer.from(upgradeRequest('a:1/worker', newKey(), true, 12)), 'worker', 12],
+    [Buffer.from(upgradeRequest('a:1', newKey(), false, 12)), 'scribe', 12],
+  ] as const;
+  for (const [whole, role, shard] of cases) {
+    assert.deepEqual(destinationOf(whole), { role, shard });
+    for (let length = 1; length < whole.length; length++)
+      assert.deepEqual(destinationOf(whole.subarray(0, length)) ?? { role, shard }, { role, shard });
+  }
+});
 
 test('a TLS handshake counts as native only if ALPN offers it, not if the host has that name', async () => {
   const offer = await helloOf({ ALPNProtocols: ['scriptorium-native'] });

@@ -53,17 +53,20 @@ const PROGRAMS = {
 };
 
 /**
- * Writes a program into a new project and returns the program's path. The project is outside the checkout, so that the
- * program cannot find the checkout's packages, and a build of the checkout cannot follow the link back into it.
+ * Makes a new project with these files, and returns its folder. The project is outside the checkout, so that its
+ * programs cannot find the checkout's packages, and a build of the checkout cannot follow the link back into it.
  */
-export function program(name: keyof typeof PROGRAMS): string {
+export function project(files: Readonly<Record<string, string>> = {}): string {
   const folder = temporaryDirectory();
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(ROOT, join(folder, 'node_modules', 'scriptorium'));
   writeFileSync(join(folder, 'package.json'), '{"dependencies":{"scriptorium":"*"}}');
-  writeFileSync(join(folder, name), PROGRAMS[name]);
-  return join(folder, name);
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+  return folder;
 }
+
+/** Writes a program into a new project, and returns the program's path. */
+export const program = (name: keyof typeof PROGRAMS): string => join(project({ [name]: PROGRAMS[name] }), name);
 
 /** Runs a command, which must end by itself and succeed. Returns its standard output. */
 export async function outputOf(...[command, ...args]: readonly string[]): Promise<string> {

@@ -44,6 +44,9 @@ const machineOf = (version: string): URL =>
 
 const DIRECTORIES = temporaryDirectory();
 const directoryForOneRun = (): string => join(DIRECTORIES, randomUUID());
+const LASTING_DIRECTORIES = temporaryDirectory();
+/** The name is an id, which shim.cc ignores. So the same file of two nodes counts as one distinct call. */
+const directoryForAllRuns = (): string => join(LASTING_DIRECTORIES, randomUUID());
 
 /** Deletes the directories of finished runs. Deleting needs descriptors, so an act cannot do it. */
 export function tidyUp(): void {
@@ -76,7 +79,7 @@ class Count {
 }
 
 async function runningNode() {
-  const node = await start({ directory: temporaryDirectory(), machine: machineOf('a') });
+  const node = await start({ directory: directoryForAllRuns(), machine: machineOf('a') });
   const count = new Count();
   await count.add(node);
   return { node, count };
@@ -121,7 +124,7 @@ const firstStart: Preparation = async () => {
 
 /** Restarts a node with other code each time, which the node then deploys. */
 const deploy: Preparation = async () => {
-  const directory = temporaryDirectory();
+  const directory = directoryForAllRuns();
   const machines = [machineOf('0'), machineOf('1')];
   const count = new Count();
   let starts = 0;
@@ -189,7 +192,7 @@ const probe: Preparation = async () => {
 const reconnect: Preparation = async () => {
   const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const common = { peers, secret: randomUUID(), machine: machineOf('a') };
-  const options = peers.map((address) => ({ ...common, address, directory: temporaryDirectory() }));
+  const options = peers.map((address) => ({ ...common, address, directory: directoryForAllRuns() }));
   const nodes = await Promise.all(options.map(start));
   const count = new Count();
   for (const node of nodes) await count.add(node);

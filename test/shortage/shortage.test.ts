@@ -1,6 +1,7 @@
 /**
  * Makes the calls fail that need a file descriptor, a thread or a memory mapping, while a real node, client or log does
- * its work (acts.ts). A shortage begins at the first call and at a few others, or in a soak at up to 200 calls.
+ * its work (acts.ts). A shortage begins at each distinct call of an act (see shim.cc). For the costly acts, only a soak
+ * does that, and other runs begin a shortage at the first call.
  */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -12,26 +13,28 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 import { outputOf } from '../platforms/programs.ts';
 import type { ACTS } from './acts.ts';
-import type { Shortage } from './injector.ts';
+import { PLAN_BYTES, type Shortage } from './injector.ts';
 
-const CALLS_IN_SOAK = 200;
+/** At how many repetitions of each distinct call a shortage begins. See sweep.ts. */
+const REPETITIONS = { firstCall: 0, eachCall: 1, soak: 3 };
+const { firstCall, eachCall } = REPETITIONS;
 const shim = join(temporaryDirectory(), 'shim.so');
 
-/**
- * For each act: who does what, and for each kind of shortage, at how many calls besides the first a shortage begins
- * outside a soak. A whole node makes its calls in another order in each run, so only a soak tries its later calls.
- */
+/** For each act: who does what, and for each kind of shortage, where a shortage begins outside a soak. */
 const CASES: Record<keyof typeof ACTS, readonly [string, Partial<Record<Shortage['kind'], number>>]> = {
-  durableLog: ['a DurableLog is created, fills segments and is reopened', { descriptors: 3, threads: 2, mappings: 2 }],
-  bundle: ['a state machine is bundled', { descriptors: 10 }],
-  firstStart: ['a node starts on an empty directory', { descriptors: 0, threads: 0 }],
-  deploy: ['a node restarts and deploys new code', { descriptors: 0 }],
-  writes: ['a node applies commands without losing its state', { descriptors: 0, mappings: 0 }],
-  snapshot: ['a node takes a snapshot', { descriptors: 0, threads: 0 }],
-  rebuild: ['a node rebuilds its state machine', { descriptors: 0, threads: 0 }],
-  client: ['a client connects and writes', { descriptors: 2 }],
-  probe: ['a node serves its probes and metrics', { descriptors: 0 }],
-  reconnect: ['one of three nodes restarts and reconnects', { descriptors: 0 }],
+  durableLog: [
+    'a DurableLog is created, fills segments and is reopened',
+    { descriptors: eachCall, threads: eachCall, mappings: eachCall },
+  ],
+  bundle: ['a state machine is bundled', { descriptors: eachCall }],
+  firstStart: ['a node starts on an empty directory', { descriptors: firstCall, threads: firstCall }],
+  deploy: ['a node restarts and deploys new code', { descriptors: firstCall }],
+  writes: ['a node applies commands without losing its state', { descriptors: firstCall, mappings: firstCall }],
+  snapshot: ['a node takes a snapshot', { descriptors: firstCall, threads: eachCall }],
+  rebuild: ['a node rebuilds its state machine', { descriptors: firstCall, threads: eachCall }],
+  client: ['a client connects and writes', { descriptors: eachCall }],
+  probe: ['a node serves its probes and metrics', { descriptors: eachCall }],
+  reconnect: ['one of three nodes restarts and reconnects', { descriptors: firstCall }],
 };
 
 before(() =>
@@ -39,14 +42,14 @@ before(() =>
 );
 
 for (const [act, [sentence, kinds]] of Object.entries(CASES))
-  for (const [kind, places] of Object.entries(kinds))
+  for (const [kind, repetitions] of Object.entries(kinds))
     test(`S28: ${sentence} despite a passing shortage of ${kind}`, async () => {
       const plan = join(temporaryDirectory(), 'plan');
-      writeFileSync(plan, Buffer.alloc(64));
+      writeFileSync(plan, Buffer.alloc(PLAN_BYTES));
       // Some versions of Node.js use io_uring themselves, and abort if it fails.
       const variables = [`LD_PRELOAD=${shim}`, `SHORTAGE_PLAN=${plan}`, 'UV_USE_IO_URING=0'];
       const program = [process.execPath, join(import.meta.dirname, 'sweep.js')];
-      const args = [act, kind, String(budget(places, CALLS_IN_SOAK))];
+      const args = [act, kind, String(budget(repetitions, REPETITIONS.soak))];
       const { code, stdout, stderr } = await runCommand('env', ...variables, ...program, ...args);
       assert.equal(code, 0, `${stdout.trim().split('\n').at(-1)}\n${stderr}`);
     });

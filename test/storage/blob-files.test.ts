@@ -1,7 +1,19 @@
 /** Tests blob files on a real disk: their format, how damage is detected, and data blobs that lie in kept segments. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { constants, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { EventEmitter, once } from 'node:events';
+import {
+  constants,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { join } from 'node:path';
@@ -53,6 +65,40 @@ test("S56: no blob is stored once the scribe's directory was deleted", async () 
   rmSync(files.folder.directory, { recursive: true });
   await assert.rejects(files.store(ID + 1, piecesOf(RECORDS)), /its parent directory does not exist/);
   assert.ok(!existsSync(files.folder.directory));
+});
+
+/** Counts the descriptors of this process that refer to the file. */
+const descriptorsOf = (path: string): number =>
+  readdirSync('/proc/self/fd')
+    .map((descriptor) => `/proc/self/fd/${descriptor}`)
+    .filter((link) => existsSync(link) && readlinkSync(link) === realpathSync(path)).length;
+
+test('close waits for a running read, and leaves no file open', async (context) => {
+  const { files, path } = await stored();
+  const { readAt } = addon();
+  const disk = new EventEmitter();
+  context.mock.method(addon(), 'readAt', async (...reads: (number & Uint8Array)[]) => {
+    disk.emit('reading');
+    await once(disk, 'continue');
+    return await readAt(...reads);
+  });
+  const reading = read(files, ID, 0, 1);
+  await once(disk, 'reading');
+  assert.equal(descriptorsOf(path), 1);
+  const openAfterClose = files.close().then(() => descriptorsOf(path));
+  await new Promise(setImmediate);
+  disk.emit('continue');
+  assert.equal(await openAfterClose, 0);
+  assert.ok(RECORDS.equals((await reading).subarray(0, RECORDS.length)));
+});
+
+test('a read after close opens no file, and does not mark the blob as damaged', async () => {
+  const { files, path } = await stored();
+  await files.close();
+  await assert.rejects(read(files, ID, 0, 1), { code: 'CLOSED' });
+  await assert.rejects(files.verify(ID), { code: 'CLOSED' });
+  assert.equal(descriptorsOf(path), 0);
+  assert.equal(files.find(ID)?.isDamaged, false);
 });
 
 test('a blob and each kind of metadata file match their golden files and are read back', async () => {
@@ -143,8 +189,9 @@ test('a data blob that is spread over several segments', async (context) => {
   });
   await again.close();
   await context.test('a read refuses intact blocks that are in the place of other blocks', async () => {
+    const third = await open();
     renameSync(files.kept.pathsOf(6)[0], files.kept.pathsOf(5)[1]);
-    await assert.rejects(read(again, 60, 0, 1), { code: 'CORRUPT' });
+    await assert.rejects(read(third, 60, 0, 1), { code: 'CORRUPT' });
   });
 });
 

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
@@ -13,6 +14,7 @@ import { Worker } from 'node:worker_threads';
 import { collectGarbage } from '../../src/node/machine/memory/collect-garbage.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import type { Interruption } from './interrupted-thread.ts';
 import { formattedDirectory, freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 test('S54: a batch is stored intact when its buffer is overwritten, detached or collected', async () => {
@@ -107,6 +109,28 @@ test('S55: a thread can be terminated while it formats, opens and inspects journ
   const { journal } = await TestJournal.open(directory);
   await journal.close();
 });
+
+async function terminateDuring(interruption: Interruption): Promise<void> {
+  const worker = new Worker(new URL('./interrupted-thread.js', import.meta.url), { workerData: interruption });
+  await once(worker, 'message');
+  await worker.terminate();
+}
+
+test('S55: a thread that is terminated while the addon reads a change stores no part of that change', async () => {
+  const directory = await formattedDirectory();
+  await terminateDuring({ call: 'apply', field: 'value', directory });
+  const { journal } = await TestJournal.open(directory, { isExtended: true });
+  const { tail } = journal.sublog(0);
+  await journal.close();
+  assert.equal(tail.index, 0);
+});
+
+for (const field of ['hardState', 'genesis', 'startsSmall'])
+  test(`S55: a thread that is terminated while the addon reads the option ${field} formats nothing`, async () => {
+    const directory = temporaryDirectory();
+    await terminateDuring({ call: 'format', field, directory });
+    assert.deepEqual(readdirSync(directory), []);
+  });
 
 test('S55: concurrent calls of close keep all appended batches, and later writes throw CLOSED', async () => {
   const directory = temporaryDirectory();

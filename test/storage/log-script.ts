@@ -66,7 +66,8 @@ export class LogScript {
     const dropped = this.#entries.length + (skipAhead ? 5 : -1);
     this.#entries.splice(0, dropped);
     this.#firstIndex += dropped;
-    return log?.saveSnapshot(this.#firstIndex - 1, pieces, { skipAhead });
+    const index = this.#firstIndex - 1;
+    return log?.saveSnapshot(() => ({ index, pieces }), { skipAhead });
   }
 
   #note(): void {

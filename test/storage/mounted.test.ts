@@ -181,8 +181,11 @@ for (const restarts of [false, true]) {
     const options = { directory, create: true, segmentBytes: SEGMENT_BYTES, allowBuffered: true };
     const pieces = (count: number): Uint8Array[] => Array(count).fill(Buffer.alloc(MEBIBYTE, count));
     await using first = await DurableLog.open(options);
-    await first.saveSnapshot(0, pieces(30));
-    await assert.rejects(first.saveSnapshot(0, pieces(200)), noSpace);
+    await first.saveSnapshot(() => ({ index: 0, pieces: pieces(30) }));
+    await assert.rejects(
+      first.saveSnapshot(() => ({ index: 0, pieces: pieces(200), immutable: true })),
+      noSpace,
+    );
     if (restarts) await first.close();
     await using log = restarts ? await DurableLog.open(options) : first;
     while (log.stats().segments > 4 || log.stats().noSpace) await setTimeout(5, null, { signal: context.signal });
@@ -190,7 +193,7 @@ for (const restarts of [false, true]) {
     let kept = 0;
     for await (const piece of log.snapshot ?? []) kept += Number(piece[0] === 30);
     assert.equal(kept, 30);
-    await log.saveSnapshot(1, pieces(20));
+    await log.saveSnapshot(() => ({ index: 1, pieces: pieces(20) }));
   });
 }
 

@@ -4,9 +4,11 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { test } from 'node:test';
 import { BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../src/storage/blobs/object-store.ts';
-import { type Pieces, piecesOf } from '../../src/wire/blob.ts';
+import { type Pieces, pieceBytesOf, piecesOf } from '../../src/wire/blob.ts';
 import { descriptorOf, idOfSnapshot, type Verification } from '../../src/wire/objects.ts';
+import type { Chunk } from '../../src/wire/snapshot.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { chunkedOf, chunkOf } from '../wire/pieces.ts';
 import { blocksNamed, damage, snapshotOf } from './objects.ts';
 
 const BLOCKS = blocksNamed('the state');
@@ -131,4 +133,97 @@ test('S27: a snapshot is written into the reserved file, and frees the space tha
   const { ino, size } = statSync(folder.pathOf(blobFileName(idAt(50))));
   assert.deepEqual([ino, size < 2 ** 20, folder.reservedBytes], [reserve.ino, true, 0]);
   await store.files.verify(idAt(50));
+});
+
+// Snapshots in chunks. Each letter stands for a chunk with one piece.
+
+const pieceOf = (letter: string): Buffer => Buffer.alloc(5000, `<chunk ${letter}>`);
+const chunksNamed = (letters: string): Chunk[] => [...letters].map((letter) => chunkOf(pieceOf(letter)));
+const lettersIn = async (store: ObjectStore): Promise<string> => {
+  await store.settled();
+  const names = readdirSync(store.files.folder.pathOf());
+  return [...'abc'].filter((letter) => names.includes(blobFileName(chunksNamed(letter)[0]!.digest))).join('');
+};
+const putChunk = (store: ObjectStore, letter: string): Promise<void> =>
+  store.storeChunk(chunksNamed(letter)[0]!, piecesOf(pieceOf(letter)));
+
+/** Stores the chunks `fresh`, and then a verified snapshot that names the chunks `named`. Resolves with its id. */
+async function putChunked(store: ObjectStore, index: number, named: string, fresh = named): Promise<string> {
+  const pieces = [...named].map(pieceOf);
+  const made = chunkedOf(
+    snapshotOf(index, []),
+    pieces,
+    pieces.map((piece) => [piece]),
+  );
+  const label = { descriptor: descriptorOf(made.snapshot), verification: verificationAt(1) };
+  store.pin(made, chunksNamed(named));
+  try {
+    for (const letter of fresh) await putChunk(store, letter);
+    await store.store('snapshot', piecesOf(made.index), () => label);
+  } finally {
+    store.unpin(made);
+  }
+  return idOfSnapshot(made.snapshot);
+}
+
+test('a chunk stays for exactly as long as a snapshot names it, also across a restart', async () => {
+  const opened = await open();
+  const first = await putChunked(opened.store, 50, 'ab');
+  const second = await putChunked(opened.store, 60, 'bc', 'c');
+  const { store } = await opened.restart();
+  assert.equal(await lettersIn(store), 'abc');
+  store.drop(first);
+  assert.equal(await lettersIn(store), 'bc');
+  store.drop(second);
+  assert.equal(await lettersIn(store), '');
+});
+
+test('a pin saves a chunk whose deletion is already queued', async () => {
+  const { store } = await open();
+  store.pin('first', chunksNamed('ab'));
+  for (const letter of 'ab') await putChunk(store, letter);
+  store.unpin('first');
+  store.pin('second', chunksNamed('b'));
+  assert.equal(await lettersIn(store), 'b');
+});
+
+test('a snapshot is refused if one of its chunks was deleted or found damaged in the meantime', async () => {
+  const { directory, store } = await open();
+  store.drop(await putChunked(store, 50, 'a'));
+  await store.settled();
+  await assert.rejects(putChunked(store, 60, 'ab', 'b'), { code: 'RANGE_GONE' });
+  assert.deepEqual([store.all, await lettersIn(store)], [[], '']);
+  await putChunked(store, 70, 'a');
+  damage(directory, pieceOf('a'));
+  await assert.rejects(store.files.verify(chunksNamed('a')[0]!.digest), { code: 'CORRUPT' });
+  await assert.rejects(putChunked(store, 80, 'ab', 'b'), { code: 'RANGE_GONE' });
+  assert.equal(store.newest, null);
+  await putChunk(store, 'a');
+  assert.deepEqual([indexesIn(store), store.verified[0]?.isWhole], [[70], true]);
+});
+
+test('P24: a restart deletes the chunks of an interrupted snapshot', async () => {
+  const { store, restart } = await open();
+  await putChunked(store, 50, 'a');
+  store.pin('an upload', chunksNamed('b'));
+  await putChunk(store, 'b');
+  assert.equal(await lettersIn((await restart()).store), 'a');
+});
+
+test('S09: chunks that an unreadable label may name are kept until that label is given up', async () => {
+  const opened = await open();
+  const id = await putChunked(opened.store, 50, 'ab');
+  writeFileSync(opened.folder.pathOf(`${id}.label`), 'unreadable');
+  const { store } = await opened.restart();
+  assert.equal(await lettersIn(store), 'ab');
+  store.drop(id);
+  assert.equal(await lettersIn(store), '');
+});
+
+test('S27: a chunk takes only its own size from the reserve', async () => {
+  const { store, folder } = await open();
+  assert.ok(await folder.reserve(2 ** 22));
+  await putChunk(store, 'a');
+  const left = 2 ** 22 - pieceBytesOf(2);
+  assert.deepEqual([statSync(folder.pathOf('RESERVE')).size, folder.reservedBytes], [left, left]);
 });

@@ -20,7 +20,7 @@ test('PendingAppends settles every append once and in order, with its index or a
       const expected: string[] = [];
       const durable: string[] = [];
       const owners = [0, 1, 2].map(
-        (log): AppendOwner => ({ durableThrough: (index) => void told.push(`${log}:${index}`) }),
+        (log): AppendOwner => ({ durableThrough: (index) => void told.push(`${log}:${index}`), refused() {} }),
       );
       const last = [0, 0, 0];
       /** The model: appends that are neither resolved nor rejected, in order of their place in the ring. */
@@ -30,7 +30,7 @@ test('PendingAppends settles every append once and in order, with its index or a
           last[by] = (last[by] as number) + 1;
           const name = `${by}:${last[by]}`;
           waiting.push({ place: pending.place, name, abandoned: false });
-          pending.add(owners[by] as AppendOwner, last[by] as number).then(
+          new Promise<number>((resolve) => pending.add(owners[by] as AppendOwner, last[by] as number, 1, resolve)).then(
             (index) => settled.push(`${by}:${index}`),
             (error: Error) => settled.push(`${error.message} ${name}`),
           );
@@ -53,7 +53,7 @@ test('PendingAppends settles every append once and in order, with its index or a
           }
         } else {
           const from = pending.place - by;
-          pending.rejectFrom(from, new Error('refused'));
+          for (const { resolve } of pending.removeFrom(from)) resolve(Promise.reject(new Error('refused')));
           const refused = waiting.filter(({ place, abandoned }) => place >= from && !abandoned);
           expected.push(...refused.map(({ name }) => `refused ${name}`));
           waiting = waiting.filter(({ place }) => place < from);

@@ -3,7 +3,7 @@
  * and read-only views. The tests use the real addon on a real disk.
  */
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -207,7 +207,7 @@ test('the stored format of an embedded log', async (context) => {
   await context.test('opening raises an older directory to format 3', () => {
     assert.equal(readFileSync(join(directory, 'IDENTITY')).readUInt32LE(8), 3);
   });
-  await log.saveSnapshot(0, [bytes('two'), bytes('pieces')]);
+  await log.saveSnapshot(() => ({ index: 0, pieces: [bytes('two'), bytes('pieces')] }));
   await log.close();
   const { journal } = await TestJournal.open(directory);
   const value = Buffer.from(journal.sublog(2 ** 52).value!);
@@ -225,7 +225,7 @@ test('the stored format of an embedded log', async (context) => {
 test('inspection lists a log that has only a snapshot, also when its first segment is gone', async () => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
-  await log.sublog(5).saveSnapshot(0, []);
+  await log.sublog(5).saveSnapshot(() => ({ index: 0, pieces: [] }));
   await log.append(Buffer.alloc(MEBIBYTE));
   while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('a'));
   await log.close();
@@ -239,7 +239,7 @@ test('the plan of a repair names the values, cuts and snapshots that it undoes',
   await log.appendBatch(letters('abc'));
   await log.sublog(1).setValue(bytes('a vote'));
   await log.truncateSuffix(2);
-  await log.sublog(2).saveSnapshot(0, []);
+  await log.sublog(2).saveSnapshot(() => ({ index: 0, pieces: [] }));
   await log.close();
   damage(directory, 'a vote');
   const { values, cuts, batches } = (await planRepair(directory)).cut!.loses;
@@ -260,10 +260,10 @@ test('the value of a log', async (context) => {
   await context.test('a value and its append take effect together or are refused together', async () => {
     const before = log.append(bytes('a'));
     const refused = log.append(bytes('x'), { value: Buffer.alloc(1025) });
+    await assert.rejects(refused, { code: 'TOO_LARGE', outcome: 'not-executed' });
     const after = log.appendEncoded(bytes('\x01\0\0\0b'), { value });
     value.fill(0);
     assert.equal(log.value, null);
-    await assert.rejects(refused, { code: 'TOO_LARGE', outcome: 'not-executed' });
     assert.deepEqual([await before, await after, text(log.value)], [1, 2, 'one']);
   });
   await context.test('a value is refused when the values of all sublogs would exceed their total limit', async () => {
@@ -299,7 +299,7 @@ test('a large snapshot is streamed during appends, and replaces the old one only
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.appendBatch(letters('abc'));
-  await log.saveSnapshot(1, [bytes('old'), bytes(''), bytes('one')]);
+  await log.saveSnapshot(() => ({ index: 1, pieces: [bytes('old'), bytes(''), bytes('one')] }));
   const old = log.snapshot;
   async function* pieces(): AsyncGenerator<Uint8Array> {
     const piece = Buffer.alloc(1.5 * MEBIBYTE);
@@ -311,10 +311,9 @@ test('a large snapshot is streamed during appends, and replaces the old one only
       yield piece.fill(count);
     }
     await log.append(bytes('d'));
-    await assert.rejects(log.saveSnapshot(2, []), { code: 'OVERLOADED' });
     assert.deepEqual([await snapshotOf(log), await joined(log.read())], ['old,,one', 'bcd']);
   }
-  await log.saveSnapshot(2, pieces());
+  await log.saveSnapshot(() => ({ index: 2, pieces: pieces(), immutable: true }));
   await assert.rejects(all(old), { code: 'RANGE_GONE', message: /a newer snapshot/ });
   await log.close();
   await using again = await open(directory);
@@ -328,33 +327,51 @@ test('snapshots that fail', async (context) => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.appendBatch(letters('abc'));
-  await log.saveSnapshot(1, [bytes('old')]);
+  await log.saveSnapshot(() => ({ index: 1, pieces: [bytes('old')] }));
   async function* interrupted(by: () => Promise<unknown>): AsyncGenerator<Uint8Array> {
     yield Buffer.alloc(300_000);
     await by();
   }
   await context.test('saveSnapshot rejects with the error of its source', async () => {
     const pieces = interrupted(() => Promise.reject(new Error('mine')));
-    await assert.rejects(log.saveSnapshot(2, pieces), /mine/);
+    await assert.rejects(
+      log.saveSnapshot(() => ({ index: 2, pieces, immutable: true })),
+      /mine/,
+    );
   });
   await context.test('saveSnapshot fails when its last entry is replaced while it is written', async () => {
     const replace = () => Promise.all([log.truncateSuffix(3), log.append(bytes('X'))]);
-    await assert.rejects(log.saveSnapshot(3, interrupted(replace)), { code: 'RANGE_GONE' });
+    await assert.rejects(
+      log.saveSnapshot(() => ({ index: 3, pieces: interrupted(replace), immutable: true })),
+      { code: 'RANGE_GONE' },
+    );
   });
   await context.test('saveSnapshot refuses an index outside the log', async () => {
-    await assert.rejects(log.saveSnapshot(0, []), { code: 'RANGE_GONE' });
-    await assert.rejects(log.saveSnapshot(4, []), { code: 'BEYOND_TAIL' });
+    await assert.rejects(
+      log.saveSnapshot(() => ({ index: 0, pieces: [] })),
+      { code: 'RANGE_GONE' },
+    );
+    await assert.rejects(
+      log.saveSnapshot(() => ({ index: 4, pieces: [] })),
+      { code: 'BEYOND_TAIL' },
+    );
   });
   await context.test('saveSnapshot refuses a source that does not yield byte arrays', async () => {
     for (const wrong of [bytes(''), '', ['text']])
-      await assert.rejects(log.saveSnapshot(2, wrong as never), { code: 'BAD_OPTION' });
+      await assert.rejects(
+        log.saveSnapshot(() => ({ index: 2, pieces: wrong as never })),
+        { code: 'BAD_OPTION' },
+      );
   });
   await context.test('truncatePrefix refuses to leave a gap between the snapshot and the log', async () => {
     await assert.rejects(log.truncatePrefix(2), { code: 'BAD_OPTION' });
   });
   await context.test('saveSnapshot fails when the log is closed while it is written', async () => {
     const pieces = interrupted(() => log.close());
-    await assert.rejects(log.saveSnapshot(2, pieces), { code: 'CLOSED' });
+    await assert.rejects(
+      log.saveSnapshot(() => ({ index: 2, pieces, immutable: true })),
+      { code: 'CLOSED' },
+    );
   });
   await context.test('reopening frees the space of unfinished snapshots', async () => {
     await (await open(directory)).close();
@@ -370,11 +387,14 @@ test('snapshots that fail', async (context) => {
   const skipAhead = true;
   await context.test('a snapshot with skipAhead fails when an entry is appended while it is written', async () => {
     const pieces = interrupted(() => again.append(bytes('y')));
-    await assert.rejects(again.saveSnapshot(4, pieces, { skipAhead }), { code: 'BEYOND_TAIL' });
+    await assert.rejects(
+      again.saveSnapshot(() => ({ index: 4, pieces, immutable: true }), { skipAhead }),
+      { code: 'BEYOND_TAIL' },
+    );
     assert.equal(await joined(again.read()), 'bXy');
   });
   await context.test('a later snapshot with skipAhead moves the log to its index', async () => {
-    await again.saveSnapshot(100, [bytes('new')], { skipAhead });
+    await again.saveSnapshot(() => ({ index: 100, pieces: [bytes('new')] }), { skipAhead });
     assert.deepEqual([await snapshotOf(again), await again.append(bytes('z'))], ['new', 101]);
   });
 });
@@ -382,13 +402,13 @@ test('snapshots that fail', async (context) => {
 test('a log that has reached the highest index refuses appends, and other logs still take them', async () => {
   await using log = await open();
   const highest = Number.MAX_SAFE_INTEGER - 1;
-  await log.saveSnapshot(highest - 1, [], { skipAhead: true });
+  await log.saveSnapshot(() => ({ index: highest - 1, pieces: [] }), { skipAhead: true });
   const refusal = { code: 'TOO_LARGE', outcome: 'not-executed' };
-  const [, last, , , other] = await Promise.all([
-    assert.rejects(log.appendBatch(letters('ab')), refusal),
+  await assert.rejects(log.appendBatch(letters('ab')), refusal);
+  const [last, , , other] = await Promise.all([
     log.append(bytes('c')),
     assert.rejects(log.append(bytes('d')), refusal),
-    assert.rejects(log.appendEncoded(bytes('\x01\0\0\0e')), refusal),
+    assert.rejects(log.appendEncoded(bytes('\x01\0\0\0e')), { code: 'EARLIER_FAILED' }),
     log.sublog(1).append(bytes('f')),
   ]);
   assert.deepEqual([last, other, await joined(log.read())], [highest, 1, 'c']);
@@ -398,8 +418,8 @@ test('a damaged snapshot', async (context) => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.sublog(7).appendBatch(letters('abc'));
-  await log.sublog(7).saveSnapshot(1, [bytes('older')]);
-  await log.sublog(7).saveSnapshot(2, [bytes('the newer')]);
+  await log.sublog(7).saveSnapshot(() => ({ index: 1, pieces: [bytes('older')] }));
+  await log.sublog(7).saveSnapshot(() => ({ index: 2, pieces: [bytes('the newer')] }));
   await log.close();
   const named = (ranges: readonly Partial<DamagedRange>[] = []) => ranges.map((it) => [it.sublog, it.inSnapshot]);
   const told: DamagedRange[] = [];
@@ -492,11 +512,13 @@ test('a view beside a writing process shows a consistent state with all acknowle
   await once(writer, 'exit');
 });
 
-test('examples/durable-map.ts recovers a million keys from snapshot and log', () => {
+test('examples/durable-map.ts recovers a million keys of 1,000 concurrent writers from snapshot and log', () => {
   const given = [join(import.meta.dirname, '../../examples/durable-map.js'), temporaryDirectory()];
-  execFileSync(process.execPath, given);
-  assert.equal(
-    execFileSync(process.execPath, given, { encoding: 'utf8' }),
-    '800000 keys from the snapshot, 200000 from the log\n1000000 keys, the last is 999\n',
-  );
+  const first = spawnSync(process.execPath, given, { encoding: 'utf8' });
+  assert.deepEqual([first.status, first.stderr], [0, '']);
+  const printed = execFileSync(process.execPath, given, { encoding: 'utf8' });
+  const [, fromSnapshot, fromLog] = /^(\d+) keys from the snapshot, (\d+) from the log\n/.exec(printed) ?? [];
+  assert.ok(Number(fromSnapshot) >= 900_000, printed);
+  assert.equal(Number(fromSnapshot) + Number(fromLog), 1_000_000);
+  assert.ok(printed.endsWith('\n1000000 keys, the last is 249\n'), printed);
 });

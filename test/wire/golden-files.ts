@@ -1,6 +1,6 @@
 /**
  * Reads the golden vectors in test/golden/wire. There is one `<name>.hex` for each frame, for each kind of batch, and
- * for the manifest of a snapshot, with sixteen bytes per line.
+ * for the manifest and the index of a snapshot, with sixteen bytes per line.
  *
  * Run as a program, this file writes the missing vectors. It never changes an existing vector, because a changed format
  * needs a new protocol.
@@ -8,7 +8,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MANIFEST } from '../../src/wire/snapshot.ts';
-import { BATCHES, SAMPLES, SNAPSHOT } from './samples.ts';
+import { BATCHES, CHUNKED_SAMPLE, SAMPLES, SNAPSHOT } from './samples.ts';
 
 /** From dist/test/wire back to the sources. */
 const DIRECTORY = fileURLToPath(new URL('../../../test/golden/wire/', import.meta.url));
@@ -23,6 +23,7 @@ export const currentVectors = (): { name: string; bytes: Uint8Array }[] => [
   ...SAMPLES.map(({ name, frame }) => ({ name, bytes: frame })),
   ...Object.entries(BATCHES).map(([kind, { bytes }]) => ({ name: `batch-${kind}`, bytes })),
   { name: 'snapshot', bytes: MANIFEST.encode(SNAPSHOT) },
+  { name: 'snapshot-index', bytes: CHUNKED_SAMPLE.index },
 ];
 
 function inLines(bytes: Uint8Array): string {

@@ -25,7 +25,7 @@ import { BATCHES, MESSAGES, REPLIES, REQUESTS, SAMPLES, SNAPSHOT } from './sampl
 const PREVIOUS: { vectors: Record<string, string>; errors: ErrorCode[] } = JSON.parse(
   readFileSync(new URL(`../../../test/golden/protocol-${PROTOCOL_MIN}.json`, import.meta.url), 'utf8'),
 );
-const HANDSHAKE = ['hello', 'welcome', 'refusal'];
+const HANDSHAKE = ['hello', 'welcome', 'refusal', 'hello-shard', 'welcome-shard'];
 /** The previous build takes these batches for synthetic load and skips them, so its links may carry them. */
 const PASSED_OVER = ['batch-note-engine'];
 const NEWER = BATCHES['configuration-archive'];
@@ -82,6 +82,14 @@ describe('P39: the previous protocol', () => {
       [batch!.term, batch!.firstIndex, batch!.configuration!.scribes],
       [NEWER.term, NEWER.firstIndex, NEWER.configuration!.scribes],
     );
+  });
+
+  it('is sent no named machines, and a reader of protocol 19 still gets the archive and the mark of a restore', () => {
+    const reply = { ...MESSAGES.readReply, batches: [BATCHES['configuration-machines'], BATCHES.restoreMark] };
+    assert.equal(protocolOf(reply), 20);
+    for (const protocol of [18, 19]) assert.equal(protocolOf(entriesIn(protocol, reply)), protocol);
+    const [listing, mark] = entriesIn(19, reply).batches;
+    assert.deepEqual([listing!.configuration, mark], [NEWER.configuration, BATCHES.restoreMark]);
   });
 
   it('reads the mark of a restore as an empty no-op', () => {

@@ -23,12 +23,12 @@ import {
   encodeReply,
   encodeRequest,
 } from '../../src/wire/client-protocol.ts';
-import { DataBlobPlan } from '../../src/wire/data-blob-plan.ts';
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
+import { chunkedOf } from './pieces.ts';
 
 const CLUSTER = '00112233445566778899aabbccddeeff';
 const UUIDS = ['a1', 'b2', 'c3'].map((pair) => pair.repeat(16));
@@ -73,10 +73,16 @@ const head = new EntryWriter();
 head.append(Buffer.from('PUT a'));
 head.addPlace(0)({ dataBlob: 42, offset: 0, length: 7 });
 
+/** The content of a plan, as earlier builds logged it. */
+const PLAN = Buffer.from(
+  '000400000068656164015a000000000000001e000000001000000304100000010e4a000229000000000000000200000005000000',
+  'hex',
+);
+
 export const BATCHES = {
   outOfLineValue: OUT_OF_LINE_VALUE,
   stub: OUT_OF_LINE_VALUE.stub!,
-  plan: bulk('plan', samplePlan().length, samplePlan()),
+  plan: bulk('plan', PLAN.length, PLAN),
   'command-with-out-of-line-value': encodeBatch({
     ...place(7, 43),
     kind: 'command',
@@ -121,6 +127,21 @@ export const BATCHES = {
       { workerId: 'w2', incarnation: '2e'.repeat(16), host: 0xffff_fffe },
     ],
   }),
+  'configuration-machines': encodeConfigurationBatch(place(9, 56), {
+    ...configuration,
+    archive,
+    machines: [
+      { name: 'billing', firstShard: 1, shards: 1, firstVoters: configuration },
+      { name: 'seats', firstShard: 4, shards: 8, firstVoters: { ...configuration, quorums }, quotaBytes: 2 ** 33 },
+    ],
+    nextShard: 12,
+  }),
+  'configuration-machines-deleted': encodeConfigurationBatch(place(9, 57), { ...configuration, nextShard: 12 }),
+  'configuration-following': encodeConfigurationBatch(place(9, 58), {
+    ...configuration,
+    target: { scribes: changed },
+    followedIndex: 77,
+  }),
   'configuration-restored': encodeConfigurationBatch(place(9, 53), { ...configuration, wasRestored: true }),
   'configuration-archive-off': encodeConfigurationBatch(place(9, 53), { ...configuration, hadArchive: true }),
   'configuration-quorums-joint': encodeConfigurationBatch(place(9, 49), {
@@ -132,6 +153,11 @@ export const BATCHES = {
     target: { scribes: changed, quorums },
   }),
 };
+
+const CHUNKS = [
+  { digest: 'c4'.repeat(32), bytes: 4_200_000 },
+  { digest: 'c5'.repeat(32), bytes: 1_100_000 },
+];
 
 export const SNAPSHOT: Snapshot = {
   id: { index: 44, term: 7 },
@@ -300,12 +326,21 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   awaitDataBlob: { kind: 'awaitDataBlob', request: 6, dataBlob: 42, plan: { index: 43, term: 7 } },
   releaseDataBlobs: { kind: 'releaseDataBlobs', request: 6, ids: [7, 41] },
   useReserve: { kind: 'useReserve', request: 6, dataBlob: 41 },
+  pinChunks: { kind: 'pinChunks', request: 6, chunks: CHUNKS },
   holdDataBlobs: { kind: 'holdDataBlobs', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
   codeUpgrade: { kind: 'codeUpgrade', request: 11, step: 'try', code: SHOP },
   readBlob: { kind: 'readBlob', request: 9, id: OBJECT_ID, block: 1, blocks: 64 },
 };
+
+const OLD_PIECE = Buffer.from('old');
+const NEW_PIECE = Buffer.from('new');
+export const CHUNKED_SAMPLE = chunkedOf(
+  SNAPSHOT,
+  [NEW_PIECE, Buffer.from('inline'), OLD_PIECE],
+  [[Buffer.from('dead'), OLD_PIECE], [NEW_PIECE]],
+);
 
 /** Further samples of the membership request: one for each kind of change that the sample above does not cover. */
 const CHANGES: Readonly<Record<string, MembershipChange>> = {
@@ -314,12 +349,16 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
   'changeMembers-remove': { kind: 'remove', scribeId: 'scribe-3', quorums: 'majority' },
   'changeMembers-archive': { kind: 'archive', archive },
   'changeMembers-archive-off': { kind: 'archive', archive: null },
+  'changeMembers-create-machine': { kind: 'createMachine', name: 'seats', shards: 8, quotaBytes: 2 ** 33 },
+  'changeMembers-delete-machine': { kind: 'deleteMachine', name: 'seats', firstShard: 4 },
+  'changeMembers-machine-quota': { kind: 'machineQuota', name: 'seats', quotaBytes: null },
   'changeMembers-quorums': { kind: 'quorums', quorums },
 };
 
 export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply, { kind: K }> } = {
   readTokenKey: { kind: 'readTokenKey', request: 6, key: Buffer.alloc(32, 0xcd) },
   noted: { kind: 'noted', request: 6 },
+  pinnedChunks: { kind: 'pinnedChunks', request: 6, areWhole: [true, false] },
   dataBlobList: {
     kind: 'dataBlobList',
     request: 6,
@@ -405,6 +444,9 @@ export const SAMPLES: readonly Sample[] = [
   ...Object.values(HANDSHAKES).map((value) =>
     sample<Hello | Welcome | Refusal>(value, encodeHandshake, decodeHandshake),
   ),
+  ...[HANDSHAKES.hello, HANDSHAKES.welcome].map((value) =>
+    sample<Hello | Welcome | Refusal>({ ...value, shard: 7 }, encodeHandshake, decodeHandshake, `${value.kind}-shard`),
+  ),
   ...Object.values(MESSAGES).map((value) => sample<Message>(value, encodeMessage, decodeMessage)),
   ...Object.values(REQUESTS).map((value) => sample<ClientRequest>(value, encodeRequest, decodeRequest)),
   ...Object.entries(CHANGES).map(([name, change]) =>
@@ -429,13 +471,16 @@ export const SAMPLES: readonly Sample[] = [
     decodeReply,
     'codeUpgraded-result',
   ),
+  sample<ClientRequest>(
+    { ...REQUESTS.beginBlob, blob: { kind: 'chunk', ...CHUNKS[0]! } },
+    encodeRequest,
+    decodeRequest,
+    'beginBlob-chunk',
+  ),
+  sample<ClientReply>(
+    { ...REPLIES.snapshotDescription, snapshot: { ...SNAPSHOT, chunked: { indexBytes: 421, chunks: CHUNKS } } },
+    encodeReply,
+    decodeReply,
+    'snapshotDescription-chunked',
+  ),
 ];
-
-function samplePlan(): Uint8Array {
-  const plan = new DataBlobPlan();
-  plan.literal(Buffer.from('head'));
-  plan.fromCommand(90, 30, 4096);
-  plan.check(Buffer.alloc(4100, 'head'));
-  plan.fromDataBlob({ dataBlob: 41, offset: 2, length: 5 });
-  return plan.written();
-}

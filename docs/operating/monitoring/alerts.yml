@@ -3,7 +3,7 @@ groups:
   - name: scriptorium
     rules:
       - alert: ScriptoriumHasNoLeader
-        expr: sum(scriptorium_worker_leader) == 0 or absent(scriptorium_worker_leader)
+        expr: sum by (shard) (scriptorium_worker_leader) == 0 or absent(scriptorium_worker_leader)
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: The state needs most of the memory of worker {{ $labels.id }}. From 0.75 on, commands are refused.
       - alert: ScriptoriumChangesLeadersOften
-        expr: sum(increase(scriptorium_worker_leaderships_total[15m])) > 5
+        expr: sum by (shard) (increase(scriptorium_worker_leaderships_total[15m])) > 5
         labels: { severity: warning }
         annotations:
           summary: The leader changes again and again. The dashboard shows which links break.

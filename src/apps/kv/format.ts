@@ -170,7 +170,7 @@ export function decodeKeyPage(answer: Uint8Array): KeyPage {
 }
 
 /** Encodes latin1 texts as a list of words. */
-export function encodeTexts(texts: readonly string[]): Buffer {
+function encodeTexts(texts: readonly string[]): Buffer {
   const bytes = Buffer.allocUnsafe(sizeOfList(texts, (text) => 4 + text.length));
   let offset = bytes.writeUInt32LE(texts.length);
   for (const text of texts) {
@@ -179,12 +179,6 @@ export function encodeTexts(texts: readonly string[]): Buffer {
   }
   return bytes;
 }
-
-/**
- * Buffer's method for decoding latin1, which works on any Uint8Array. Calling it directly avoids wrapping each log
- * entry in a Buffer, which would take as long as executing a SET.
- */
-const { latin1Slice } = Buffer.prototype as { latin1Slice(start: number, end: number): string };
 
 /** Reads words as latin1 text. Every length is checked before bytes are read or memory is allocated. */
 export class WordReader extends ByteReader {
@@ -196,8 +190,7 @@ export class WordReader extends ByteReader {
   }
 
   word(): string {
-    const start = this.skip(this.u32());
-    return latin1Slice.call(this.#bytes, start, this.offset);
+    return this.latin1();
   }
 
   words(): string[] {

@@ -5,11 +5,15 @@
  *
  * A request passes through the files of this folder as follows. server.ts reads it from a client's socket. If it needs
  * no stored data, session.ts answers it immediately. Otherwise format.ts encodes it, as a log entry if it writes and as
- * a query if it only reads, and this file executes it. Several requests that share one log entry are a "pipeline".
+ * a query if it only reads, and this file executes it on the table of values.ts.
+ * Several requests that share one log entry are a "pipeline".
  */
-import type { StateMachine } from '../../node/machine/contract.ts';
+import type { BoundKind } from '../../base/alarms/bounds.ts';
+import type { BuiltInStateMachine } from '../../node/machine/built-in-contract.ts';
+import { snapshotOf } from '../../node/machine/freezing/pieces.ts';
 import * as resp from '../resp/encode.ts';
-import { ENTRY, encodeAnswer, encodeKeyPage, encodeTexts, QUERY, type Step, WordReader } from './format.ts';
+import { ENTRY, encodeAnswer, encodeKeyPage, QUERY, type Step, WordReader } from './format.ts';
+import { Values } from './values.ts';
 
 /**
  * Pass this as a worker's option `machine` to run the store. Increase `version` whenever you change the result of a
@@ -29,6 +33,12 @@ const MAX_VALUE_BYTES = 1024 * 1024;
  * not made those deletions, so it could accept a write that fails on the other workers.
  */
 const MAX_KEYS = 8_000_000;
+const STORE_KEYS: BoundKind = {
+  name: 'store-keys',
+  counts: 'keys of the key-value store',
+  whenFull: 'a write to a new key gets the error OOM',
+  remedy: 'delete keys, or move to the Redis engine, whose keys can expire',
+};
 /**
  * A query or pipeline stops when its replies reach this size, and server.ts submits the unanswered requests again. The
  * last reply may go beyond this size, but the total still fits within the size limit of a state machine's result.
@@ -40,7 +50,6 @@ const MAX_TRANSACTION_REPLY_BYTES = 2 * 1024 * 1024;
  * again. The limit is low, because one log batch may hold 1000 pipelines, whose replies add up.
  */
 const PIPELINE_READ_BYTES = 16 * 1024;
-const SNAPSHOT_PIECE_BYTES = 64 * 1024;
 /** The most keys in one page of a key listing, and the length to which each key is truncated. */
 const KEY_PAGE = { keys: 10_000, bytesOfKey: 128 } as const;
 
@@ -49,7 +58,6 @@ const OK_BYTES = Buffer.from(resp.OK);
 const USE_ENGINE = 'for all of Redis, start a cluster with --engine redis-server';
 const REPLY_TOO_LARGE = resp.error('ERR the transaction was executed, but its reply is too large to be sent');
 
-type Values = Map<string, string>;
 type Words = readonly string[];
 
 interface Command {
@@ -228,34 +236,14 @@ function keysBefore(values: Values, end: number): Uint8Array {
   return encodeKeyPage({ start, keys });
 }
 
-/** Yields the snapshot in pieces. Each piece is a list of words, in which keys and their values alternate. */
-function* snapshot(values: Values): Generator<Uint8Array, void> {
-  const texts: string[] = [];
-  let bytes = 0;
-  for (const [key, value] of values) {
-    texts.push(key, value);
-    bytes += key.length + value.length;
-    if (bytes < SNAPSHOT_PIECE_BYTES) continue;
-    yield encodeTexts(texts.splice(0));
-    bytes = 0;
-  }
-  yield encodeTexts(texts);
-}
-
-function restore(values: Values, pieces: Iterable<Uint8Array>): void {
-  for (const piece of pieces) {
-    const reader = new WordReader(piece);
-    for (let left = reader.u32(); left > 0; left -= 2) values.set(reader.word(), reader.word());
-    reader.end();
-  }
-}
-
-export default function createKeyValueStore(): StateMachine {
-  const values: Values = new Map();
+export default function createKeyValueStore(): BuiltInStateMachine {
+  const values = new Values();
   return {
     apply: (entry) => apply(values, entry),
     read: (query) => read(values, query),
-    snapshot: () => snapshot(values),
-    restore: (pieces) => restore(values, pieces),
+    measureBounds: () => [{ ...STORE_KEYS, used: values.size, limit: MAX_KEYS }],
+    freeze: () => values.freeze(),
+    snapshot: () => snapshotOf(() => values.freeze()),
+    restore: (pieces) => values.restore(pieces),
   };
 }

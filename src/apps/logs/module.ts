@@ -11,10 +11,13 @@
  * - server/ runs beside the state machine on each worker, and does the waiting and the I/O. Start with server.ts.
  */
 
+import { LOGS_VERSION, OLDEST_LOGS_VERSION } from './format/versions.ts';
+
 /** The state machine of named logs, as an option of a worker: `machine: NAMED_LOGS`. */
 export const NAMED_LOGS = {
   name: 'named logs',
-  version: 5,
+  version: LOGS_VERSION,
+  oldestVersion: OLDEST_LOGS_VERSION,
   // `import.meta.url` is undefined if the application was bundled as CommonJS. The URL is then only a placeholder, and
   // `startNode` loads the module from the installed package.
   get module(): URL {

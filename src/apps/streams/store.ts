@@ -66,8 +66,11 @@ export class StreamStore {
   /** The operations of the current turn that will be sent together: the promise that they await, and their number. */
   #turn: { readonly end: Promise<void>; count: number } | null = null;
   #pendingBytes = 0;
+  readonly #maxPendingBytes: number;
 
-  constructor(service: LogService) {
+  /** @param shards The number of stores that divide MAX_PENDING_BYTES, so that a stuck shard cannot take all of it. */
+  constructor(service: LogService, shards = 1) {
+    this.#maxPendingBytes = MAX_PENDING_BYTES / shards;
     this.#service = service;
     this.#pages = new PageFetcher(service, {});
     this.#sender = new Sender(service, { deadlineMillis: WRITE_MILLIS });
@@ -80,7 +83,9 @@ export class StreamStore {
   async apply(operation: StreamOperation, waiter: Waiter): Promise<Answer> {
     const records = 'records' in operation && !isOutOfLine(operation.records) ? operation.records : [];
     const bytes = records.reduce((sum, { length }) => sum + length + OVERHEAD_BYTES.record, OVERHEAD_BYTES.operation);
-    if (this.#pendingBytes + bytes > MAX_PENDING_BYTES) throw busy('too many writes are waiting for the cluster');
+    // One write may be larger than a shard's part.
+    const maxBytes = this.#pendingBytes === 0 ? MAX_PENDING_BYTES : this.#maxPendingBytes;
+    if (this.#pendingBytes + bytes > maxBytes) throw busy('too many writes are waiting for the cluster');
     this.#pendingBytes += bytes;
     try {
       await this.#endOfTurn();

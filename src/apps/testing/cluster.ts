@@ -1,28 +1,36 @@
 /**
  * `testCluster`: a real cluster for one test, in the test's own process, with a clock that the test controls. This file
- * has the public interface and the clock. servers.ts kills, restarts and upgrades the servers, and rig.ts provides
- * their ports and directories. The folder check/ has the other tool for tests, `checkMachine`, which needs no cluster.
+ * has the public interface, and clock.ts has the clock. servers.ts kills, restarts and upgrades the servers, and rig.ts
+ * provides their ports and directories. The two other tools for tests need no cluster: `testMachine` is in the folder
+ * in-process/, and `checkMachine` is in check/.
  */
 
-import { type Clock, pause, systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
+import { pause } from '../../base/clock.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
-import { ANYTHING, BOOLEAN, checkArgument, integer, LOGGER, optionsCheck } from '../../base/options.ts';
+import { ANYTHING, BOOLEAN, LOGGER, optionsCheck } from '../../base/options.ts';
+import { machineNamed } from '../../core/shards.ts';
 import { statsOf } from '../../net/status/services.ts';
-import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
+import { type Sharded, sharded } from '../../node/client/sharded.ts';
 import type { ServiceFactory } from '../../node/worker/service.ts';
-import { readFailedPage } from '../typed/client/failed-timers.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine, SettingsOf } from '../typed/format/definition.ts';
 import { releaseOf } from '../typed/release/release.ts';
-import { FIRE_TIMERS, FIRED } from '../typed/timers/format.ts';
 import type { TimersStatus } from '../typed/timers/status.ts';
-import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
-import { Servers } from './servers.ts';
+import { MovableClock, OneAtATime, type TestClock, type Timers } from './clock.ts';
+import { type CheckedEntry, checkedEntries, type MachineOfEntry, type TestMachineEntries } from './named-machines.ts';
+import type { Servers as ShardServers } from './servers.ts';
 
 /** Options of `testCluster`. */
-export interface TestClusterOptions<Of extends Machine = Machine> {
+export interface TestClusterOptions<
+  Of extends Machine = Machine,
+  Entries extends TestMachineEntries = Record<never, never>,
+> {
+  /**
+   * Named machines, as for `startNode`. Each shard gets two workers of its own, and events are delivered in the background.
+   * @defaultValue none
+   */
+  readonly machines?: Entries;
   /**
    * Lets the cluster's time also advance with real time. By default it stands still, so that a slow test does not make
    * timers fire.
@@ -43,28 +51,21 @@ export interface TestClusterOptions<Of extends Machine = Machine> {
   readonly logger?: Logger;
 }
 
-/** The time that the log and the state machine see. It starts at the system's time. */
-export interface TestClock {
-  /** The timestamp that the next command gets, in milliseconds since 1970. */
-  readonly now: number;
-  /**
-   * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. The
-   * clock stops at each due time on the way, and writes a log entry there. So a timer that sets itself again can fire
-   * several times.
-   *
-   * At the end, `advance` wakes each service whose `worker.wakeAt` time has been reached, and each consumer of a queue
-   * whose records have become due. It does not wait for those services and consumers.
-   * @example await cluster.clock.advance(60_000);
-   * @throws COMMAND_FAILED, with the timer's error, if a timer has thrown since the previous `advance`.
-   * STATE_MACHINE_FAILED if timers keep setting each other without delay; the limit is 1,000 log entries.
-   * Also BAD_OPTION, CLOSED. After an error, the clock stays at the time that it has reached, and can be advanced
-   * again.
-   */
-  advance(millis: number): Promise<void>;
+/** One shard of a named machine in a test cluster, with its typed client. */
+export interface TestShard<Of extends Machine = Machine> extends MachineClient<Of> {
+  /** The byte-level client of the shard. */
+  readonly service: LogService;
+  /** Like `TestCluster.killLeader`, for this shard's leader. */
+  killLeader(): Promise<void>;
 }
 
 /** One scribe and two workers, with a client. */
-export interface TestCluster<Of extends Machine = Machine> {
+export interface TestCluster<Of extends Machine = Machine, Entries extends TestMachineEntries = Record<never, never>> {
+  /** Each named machine as the set of its shards. A machine without the option `shards` is also its only shard. */
+  readonly machines: {
+    readonly [Name in keyof Entries]: Sharded<TestShard<MachineOfEntry<Entries[Name]>>> &
+      ('shards' extends keyof Entries[Name] ? unknown : TestShard<MachineOfEntry<Entries[Name]>>);
+  };
   /** The typed client. It keeps working after `killLeader`, `restart` and `deploy`. */
   readonly client: MachineClient<Of>;
   /** The byte-level client. Use it with a byte-level state machine, or for code that expects a `Client` or a worker. */
@@ -107,57 +108,97 @@ export interface TestCluster<Of extends Machine = Machine> {
 }
 
 const checkOptions = optionsCheck<TestClusterOptions>({
+  machines: ANYTHING,
   realTime: BOOLEAN,
   settings: ANYTHING,
   services: ANYTHING, // the workers check them
   logger: LOGGER,
 });
 const checkDeployOptions = optionsCheck<Pick<TestClusterOptions, 'settings'>>({ settings: ANYTHING });
-/** The last time that a `Date` can hold. */
-const LAST_MILLIS = 8.64e15;
+/**
+ * The pause before the clock tries again when timers are blocked (`mustWait`). Timers are blocked while named logs
+ * hold too many unflushed records.
+ */
+const FLUSH_PAUSE_MILLIS = 50;
+const PATIENT = { deadlineMillis: 60_000 };
 
 /**
  * Starts a real cluster in this process, on free ports and in a temporary directory, and resolves when it is ready.
  * @param machine - The result of `defineMachine`, or the URL of any state machine's module. The module is bundled from
- * its source, so it may be TypeScript, and the test's mocks do not affect it.
+ * its source, so it may be TypeScript, and the test's mocks do not affect it. Pass null for a cluster that has only
+ * the named machines of the option `machines`.
  * @example
  *   await using cluster = await testCluster(seats);
  *   await cluster.client.commands.hold({ seat: 'A1', user: 'ann' });
  *   await cluster.clock.advance(60_000);
  * @throws BAD_OPTION, NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
  */
-export async function testCluster<Of extends Machine = Machine>(
-  machine: Of | URL,
-  options: TestClusterOptions<NoInfer<Of>> = {},
-): Promise<TestCluster<Of>> {
+export async function testCluster<
+  Of extends Machine = Machine,
+  Entries extends TestMachineEntries = Record<never, never>,
+>(machine: Of | URL | null, options: TestClusterOptions<NoInfer<Of>, Entries> = {}): Promise<TestCluster<Of, Entries>> {
   checkOptions(options);
+  const entries = checkedEntries(options.machines ?? {});
   const { realTime = false, services, logger = silentLogger } = options;
   let settings: object | undefined = options.settings;
+  // These two modules load the native addon, which importing `scriptorium/testing` must not do.
+  const [{ Servers }, { Client }] = await Promise.all([import('./servers.ts'), import('../../node/client/client.ts')]);
   const clock = new MovableClock(realTime);
-  const servers = await Servers.start(await releaseOf(machine, settings), {
-    clock: clock.source,
-    logger,
-    services,
-  });
+  const servers = await Servers.start(
+    machine === null && entries.length > 0 ? null : await releaseOf(machine!, settings),
+    {
+      clock: clock.source,
+      logger,
+      services,
+    },
+  );
   const service = await Client.connect({ workers: servers.addresses });
-  const faults = new OneAtATime();
-  const advances = new OneAtATime();
+  const clients = [service];
+  const faults = new OneAtATime('the test cluster');
+  const advances = new OneAtATime('the test cluster');
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
     servers.interrupt();
-    closing ??= Promise.all([service.close(), faults.close(), advances.close()]).then(() => servers.close());
+    closing ??= Promise.all([...clients.map((client) => client.close()), faults.close(), advances.close()]).then(() =>
+      servers.close(),
+    );
     return closing;
   };
-  await service.ready({ deadlineMillis: 60_000 }).catch(async (error: unknown) => {
+  const timers: Timers[] = [];
+  const open = async (shard: ShardServers, client: typeof service): Promise<void> => {
+    await client.ready(PATIENT);
+    const stats = () => shard.workers.flatMap((worker) => statsOf<TimersStatus>(worker.status(), 'timers') ?? []);
+    const pending = (): number => Math.max(0, ...stats().map((one) => one.pending));
+    // Only typed machines have timers. A byte-level state machine would misread the command that fires them.
+    if (stats().length > 0)
+      timers.push({ service: client, pending, failed: 0, awaitFlush: () => pause(FLUSH_PAUSE_MILLIS) });
+  };
+  const startMachine = async ({ name, shards, receives, ...entry }: CheckedEntry) => {
+    const release = await releaseOf(entry.machine, entry.settings);
+    await service.changeMembers({ kind: 'createMachine', name, shards });
+    const { firstShard } = machineNamed((await servers.leader()).status().configuration, name)!;
+    const all: TestShard[] = [];
+    for (let position = 0; position < shards; position++) {
+      const shard = firstShard + position;
+      const receiving = { receives, position, shards };
+      const own = await servers.addShard(release, { shard, receiving });
+      const client = await Client.connect({ workers: own.addresses, shard });
+      clients.push(client);
+      await open(own, client);
+      all.push({ ...machineClient(client), service: client, killLeader: () => faults.run(() => own.killLeader()) });
+    }
+    return { ...(shards === 1 && all[0]), ...sharded(name, all) };
+  };
+  const machines: Record<string, unknown> = {};
+  try {
+    if (machine !== null) await open(servers, service);
+    for (const entry of entries) machines[entry.name] = await startMachine(entry);
+  } catch (error) {
     await close();
     throw error;
-  });
-  // Only typed machines have timers. A byte-level state machine would misread the command that fires them.
-  const hasTimers = servers.workers.some((worker) => statsOf<TimersStatus>(worker.status(), 'timers') !== undefined);
-  const pending = (): number =>
-    Math.max(0, ...servers.workers.map((worker) => statsOf<TimersStatus>(worker.status(), 'timers')?.pending ?? 0));
-  const timers = hasTimers ? { service, pending, failed: 0 } : null;
+  }
   return {
+    machines: machines as TestCluster<Of, Entries>['machines'],
     client: machineClient<Of>(service),
     service,
     workers: servers.addresses,
@@ -165,11 +206,7 @@ export async function testCluster<Of extends Machine = Machine>(
       get now() {
         return clock.nowMillis;
       },
-      advance: (millis) =>
-        advances.run(() => {
-          checkArgument('millis', millis, integer(0, LAST_MILLIS - clock.nowMillis));
-          return clock.advance(millis, timers);
-        }),
+      advance: (millis) => advances.run(() => clock.advance(millis, timers)),
     },
     killLeader: () => faults.run(() => servers.killLeader()),
     restart: () => faults.run(() => servers.restart()),
@@ -184,127 +221,4 @@ export async function testCluster<Of extends Machine = Machine>(
     close,
     [Symbol.asyncDispose]: close,
   };
-}
-
-/** Runs asynchronous operations one after another, in the order of the calls. */
-class OneAtATime {
-  #last: Promise<unknown> = Promise.resolve();
-  #isClosed = false;
-
-  run<T>(work: () => Promise<T>): Promise<T> {
-    const ended = this.#last.then(() => {
-      if (this.#isClosed) throw new ScriptoriumError('CLOSED', 'the test cluster was closed');
-      return work();
-    });
-    this.#last = ended.catch(() => {});
-    // The `catch` above marks `ended` as handled, so its failure would go unnoticed if the test does not await it.
-    // Return a new promise, which still causes an unhandled rejection in that case.
-    return ended.then();
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    await this.#last;
-  }
-}
-
-const FIRE = Uint8Array.of(FIRE_TIMERS);
-/**
- * Stops an endless chain of timers that set each other without delay. `fireAllDue` budgets enough log entries to fire
- * the pending timers, and throws after this many extra entries.
- */
-const MAX_CHAIN_ENTRIES = 1000;
-/**
- * The pause before `fireAllDue` tries again when timers are blocked (`mustWait`). Timers are blocked while named logs
- * hold too many unflushed records.
- */
-const FLUSH_PAUSE_MILLIS = 50;
-
-interface Timers {
-  readonly service: LogService;
-  /** The number of timer failures that were already reported to the test. */
-  failed: number;
-  pending(): number;
-}
-
-/** The clock for log timestamps and services in a test cluster. Timeouts and elections must keep using real time. */
-class MovableClock {
-  readonly #startMillis = systemClock.wallMillis();
-  readonly #startedAt: number | null;
-  #advancedMillis = 0;
-  /**
-   * Functions that each wake one sleeping service early. Services sleep in real time, and check this clock when they
-   * wake. So `advance` wakes the services after it has moved the clock.
-   */
-  readonly #sleepers = new Set<() => void>();
-
-  /**
-   * The clock for the workers. A leader computes log timestamps from both the wall time and the monotonic time
-   * (base/logged-clock.ts), so the test must control both. This clock returns `nowMillis` for both.
-   */
-  readonly source: Clock = {
-    ...systemClock,
-    now: () => this.nowMillis,
-    wallMillis: () => this.nowMillis,
-    setTimer: (millis, callback) => {
-      const cancel = (): void => {
-        this.#sleepers.delete(wake);
-        cancelTimer();
-      };
-      const wake = (): void => {
-        cancel();
-        callback();
-      };
-      const cancelTimer = systemClock.setTimer(millis, wake);
-      this.#sleepers.add(wake);
-      return cancel;
-    },
-  };
-
-  constructor(isRunning: boolean) {
-    this.#startedAt = isRunning ? systemClock.now() : null;
-  }
-
-  get nowMillis(): number {
-    const elapsed = this.#startedAt === null ? 0 : Math.floor(systemClock.now() - this.#startedAt);
-    return this.#startMillis + this.#advancedMillis + elapsed;
-  }
-
-  /**
-   * Advances the time, and stops at each due time on the way, so that a timer that sets itself again repeats. `timers`
-   * is null if the state machine has no timers.
-   */
-  async advance(millis: number, timers: Timers | null): Promise<void> {
-    const end = this.nowMillis + millis;
-    while (timers !== null) {
-      const nextMillis = await fireAllDue(timers);
-      if (nextMillis === null || nextMillis > end) break;
-      this.#moveTo(nextMillis);
-    }
-    this.#moveTo(end);
-    for (const wake of [...this.#sleepers]) wake();
-  }
-
-  #moveTo(millis: number): void {
-    this.#advancedMillis += Math.max(0, millis - this.nowMillis);
-  }
-}
-
-/** Fires all timers that are due now. Resolves with the next due time, or with null if no timer is pending. */
-async function fireAllDue(timers: Timers): Promise<number | null> {
-  for (let left = MAX_CHAIN_ENTRIES + timers.pending() / MAX_FIRED_PER_ENTRY; left > 0; ) {
-    const { nowMillis, nextMillis, failed, mustWait } = FIRED.decode((await timers.service.propose(FIRE)).result);
-    if (failed > timers.failed) {
-      timers.failed = failed;
-      const { lastFailure } = await readFailedPage(timers.service, Number.MAX_SAFE_INTEGER);
-      const message = `a timer threw an error, so its changes were undone; fix ${lastFailure}`;
-      throw new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
-    }
-    if (nextMillis === null || nextMillis > nowMillis) return nextMillis;
-    if (mustWait) await pause(FLUSH_PAUSE_MILLIS);
-    else left--;
-  }
-  const problem = `timers have set each other without delay for ${MAX_CHAIN_ENTRIES} entries, so time cannot pass`;
-  const message = `${problem}; end the chain, or give it a delay`;
-  throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'executed' });
 }

@@ -5,12 +5,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Quorums } from '../../core/types.ts';
+import type { NamedMachine, Quorums } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
 import { freePorts } from '../../net/free-ports.ts';
 import { ScribeNode } from '../../node/scribe/node.ts';
 import type { ScribeNodeOptions } from '../../node/scribe/options.ts';
 import type { WorkerNode, WorkerOverrides } from '../../node/worker/node.ts';
+import { createMachine } from '../../ops/operator/control/machines.ts';
 import { type ClusterFile, createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
 import { type LaunchOptions, launchWorker } from '../../start-worker.ts';
 
@@ -94,6 +95,14 @@ export class Rig {
     const worker = await launchWorker({ ...this.contacts, ...place, ...options }, overrides);
     this.workers.set(workerId, worker);
     return worker;
+  }
+
+  /**
+   * Creates a named machine. A worker of shard 0 must be running. To serve the machine's shard at some position, call
+   * `startWorker` with `shard: firstShard + position`, and with an id that no other worker of this rig has.
+   */
+  createMachine(name: string, shards = 1, quotaBytes?: number): Promise<NamedMachine> {
+    return createMachine({ ...this.contacts, workers: [] }, { name, shards, quotaBytes });
   }
 
   /** Stops all servers. Kills the workers, because in a graceful stop the leader would look for a successor in vain. */

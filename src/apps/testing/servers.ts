@@ -2,6 +2,7 @@
  * Runs the servers of a `testCluster`. A kill, a restart or a deploy resolves only when the cluster is serving again.
  */
 
+import { addon } from '../../base/addon/addon.ts';
 import { type Clock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
@@ -22,20 +23,43 @@ export interface ServersOptions {
   readonly services: WorkerNodeOptions['services'];
 }
 
+/** Throws NOT_BUILT if servers cannot run here, as on a Mac, and names the tools that can. */
+function checkAddon(): void {
+  try {
+    addon();
+  } catch (cause) {
+    if (!isScriptoriumError(cause) || cause.code !== 'NOT_BUILT') throw cause;
+    const message = `${cause.message}. testMachine and checkMachine work without it, on any system`;
+    throw new ScriptoriumError('NOT_BUILT', message, { cause });
+  }
+}
+
+type ShardPlace = Pick<WorkerNodeOptions, 'shard' | 'receiving'>;
+
+/** The scribe and the workers of shard 0, or the workers of another shard. */
 export class Servers {
   readonly #options: ServersOptions;
   readonly #rig: Rig;
-  #release: Release;
+  readonly #place: ShardPlace;
+  /** The ids of this shard's workers. */
+  readonly #ids: readonly string[];
+  /** In the servers of shard 0: those of the other shards. */
+  readonly #others: Servers[] = [];
+  /** Null for the idle workers of a shard 0 that has no state machine. */
+  #release: Release | null;
   #failure: { readonly cause: unknown } | null = null;
 
-  private constructor(release: Release, rig: Rig, options: ServersOptions) {
+  private constructor(release: Release | null, rig: Rig, options: ServersOptions, place: ShardPlace = {}) {
     this.#options = options;
     this.#release = release;
     this.#rig = rig;
+    this.#place = place;
+    this.#ids = WORKERS.map((id) => (place.shard === undefined ? id : `${id}-shard-${place.shard}`));
   }
 
   /** Resolves when a worker leads. */
-  static async start(release: Release, options: ServersOptions): Promise<Servers> {
+  static async start(release: Release | null, options: ServersOptions): Promise<Servers> {
+    checkAddon();
     const rig = await Rig.create();
     const servers = new Servers(release, rig, options);
     try {
@@ -48,12 +72,20 @@ export class Servers {
     }
   }
 
+  /** Starts the workers of a shard that the cluster lists. They are restarted and closed together with those of shard 0. */
+  async addShard(release: Release, place: ShardPlace): Promise<Servers> {
+    const servers = new Servers(release, this.#rig, { ...this.#options, services: undefined }, place);
+    this.#others.push(servers);
+    await servers.#startWorkers();
+    return servers;
+  }
+
   get addresses(): readonly string[] {
-    return WORKERS.map((id) => this.#rig.workers.get(id)!.address);
+    return this.#ids.map((id) => this.#rig.workers.get(id)!.address);
   }
 
   get workers(): readonly WorkerNode[] {
-    return [...this.#rig.workers.values()];
+    return this.#ids.flatMap((id) => this.#rig.workers.get(id) ?? []);
   }
 
   /** Resolves with the worker that leads, once it serves. */
@@ -75,10 +107,14 @@ export class Servers {
   }
 
   async restart(): Promise<void> {
-    const leader = await this.leader();
-    if (leader.status().snapshots.logBytes !== null) await leader.takeSnapshot({ compact: true });
+    for (const servers of [this, ...this.#others]) {
+      const leader = await servers.leader();
+      if (servers.#release !== null && leader.status().snapshots.logBytes !== null)
+        await leader.takeSnapshot({ compact: true });
+    }
     await this.#rig.stopAll();
     await this.#startAll();
+    for (const servers of this.#others) await servers.#startWorkers();
   }
 
   /** Restarts the workers one at a time with the release `next`. If the deploy fails, returns to the old release. */
@@ -105,6 +141,7 @@ export class Servers {
 
   /** Makes all waiting operations, such as a deploy, reject with CLOSED, so that the test cluster can close at once. */
   interrupt(): void {
+    for (const servers of this.#others) servers.interrupt();
     this.#failure = { cause: new ScriptoriumError('CLOSED', 'the test cluster was closed', { outcome: 'unknown' }) };
   }
 
@@ -112,9 +149,9 @@ export class Servers {
     return this.#rig.close();
   }
 
-  async #roll(release: Release): Promise<void> {
+  async #roll(release: Release | null): Promise<void> {
     this.#release = release;
-    for (const id of WORKERS) {
+    for (const id of this.#ids) {
       await this.#rig.workers.get(id)?.stop();
       this.#rig.workers.delete(id); // so that nothing waits for the stopped worker if its restart fails
       await this.#startWorker(id);
@@ -124,8 +161,12 @@ export class Servers {
 
   async #startAll(): Promise<void> {
     this.#watch(await this.#rig.startScribe(0, { transport: 'ws', logger: this.#options.logger }));
+    await this.#startWorkers();
+  }
+
+  async #startWorkers(): Promise<void> {
     // Let all starts settle before reporting a failure, because `close` cannot stop a worker that is still starting.
-    const starts = WORKERS.map((id) => this.#startWorker(id));
+    const starts = this.#ids.map((id) => this.#startWorker(id));
     await Promise.allSettled(starts);
     await Promise.all(starts);
     await this.leader();
@@ -133,12 +174,12 @@ export class Servers {
 
   async #startWorker(id: string): Promise<void> {
     const { clock, logger, services } = this.#options;
-    const { module, bundle } = this.#release;
-    const machine = { module };
-    // `execArgv: []` keeps the threads from inheriting the test runner's module loaders. A bundle does not need them,
-    // and they would add a second to each start.
-    const overrides = { clock, bundle, execArgv: [] };
-    this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services }, overrides));
+    const release = this.#release;
+    const machine = release && { module: release.module };
+    const overrides = { clock, ...(release && { bundle: release.bundle }) };
+    this.#watch(
+      await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services, ...this.#place }, overrides),
+    );
   }
 
   #watch(server: Pick<WorkerNode, 'failed'>): void {

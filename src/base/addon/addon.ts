@@ -4,9 +4,10 @@
  * journal, import src/storage/journal.ts, which wraps and documents `NativeJournal`.
  *
  * This file can be imported even without the native binary, so that a client runs on any system. The few functions that
- * a client needs, such as checksums, then fall back to JavaScript.
+ * a client needs, such as checksums, then fall back to JavaScript (portable.ts).
  */
 import { loadBinary } from './binary.ts';
+import * as portable from './portable.ts';
 import type {
   Change,
   Cut,
@@ -17,6 +18,7 @@ import type {
   InspectedSegment,
   JournalIdentity,
   JournalStats,
+  NativeReadStats,
   RecoveryReport,
   Repaired,
   SublogState,
@@ -45,13 +47,14 @@ export interface BatchLocation {
 /** The native journal. `Journal` in src/storage/journal.ts documents each method. */
 export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
-  append(batch: Uint8Array): number;
+  append(batch: Uint8Array, stamp?: number): number;
   finishAndAppend(batches: Uint8Array, length: number): number;
   /**
    * `grant` is a `FastPathGrant`. The objects that `renewFastPath` and `revokeFastPath` return are a
    * `FastPathProgress`. Both types are in src/core/effects.ts.
    */
   grantFastPath(
+    sublog: number,
     links: NativeLinks,
     id: number,
     grant: object,
@@ -59,8 +62,8 @@ export interface NativeJournal {
     headroomBytes: number,
     onHandedBack: () => void,
   ): boolean;
-  renewFastPath(validMillis: number, headroomBytes: number): object | null;
-  revokeFastPath(): object | null;
+  renewFastPath(sublog: number, validMillis: number, headroomBytes: number): object | null;
+  revokeFastPath(sublog: number): object | null;
   admits(batches: number, bytes: number): boolean;
   flush(): void;
   saveHardState(sublog: number, term: number, votedFor: string | null): number;
@@ -73,14 +76,16 @@ export interface NativeJournal {
     maxBytes: number,
     memory?: Uint8Array,
     asStubs?: boolean,
+    isUnstamped?: boolean,
   ): Promise<Uint8Array>;
   readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array>;
   apply(...changes: Change[]): number;
   canTruncateFrom(sublog: number, fromIndex: number): boolean;
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined;
+  prepareWhileIdle(segments: number): void;
   giveUpFreeSegments(): void;
   reclaim(): void;
-  repair(batch: Uint8Array): number;
+  repair(batch: Uint8Array, stamp?: number): number;
   damage(): DamagedRange[];
   sublog(sublog: number): SublogState;
   sublogs(): number[];
@@ -108,6 +113,7 @@ export interface NativeLinks {
     session: NativeTlsSession | null,
   ): number;
   send(opcode: number, payload: Uint8Array, ...ids: readonly number[]): boolean;
+  sendTogether(id: number, ...payloads: readonly Uint8Array[]): boolean;
   end(id: number): void;
   close(id: number): void;
   received(id: number): number;
@@ -119,6 +125,18 @@ export interface NativeLinks {
 export interface NativeLink {
   readonly links: NativeLinks;
   readonly id: number;
+}
+
+/** Serves reads of data blobs on native links, for all shards of a disk. See native/addon/addon_reads.cc. */
+export interface NativeBlobReads {
+  serve(shard: number, links: NativeLinks, id: number, mayUseTokens: boolean, mayReadWithoutToken: boolean): boolean;
+  resetBlob(shard: number, dataBlob: number, ownBlocks: number): void;
+  addRun(shard: number, dataBlob: number, block: number, blocks: number, segment: number, position: number): void;
+  addKey(shard: number, key: Uint8Array, validMillis: number): void;
+  limitDisk(bytes: number): void;
+  forgetShard(shard: number): void;
+  stats(shard: number): NativeReadStats;
+  close(): Promise<void>;
 }
 
 /** The TLS state of one connection. `exchange` decrypts the bytes in `arrived`, and encrypts those in `toSend`. */
@@ -185,7 +203,7 @@ export interface TcpCounts {
 interface Addon {
   readonly NativeJournal: new (
     options: object,
-    onDurable: (writeSequence: number, micros: number) => void,
+    onDurable: (writeSequence: number, micros: number, isCounted: boolean) => void,
     onFailure: (error: NativeError) => void,
     onDamage: (range: DamagedRange) => void,
     onSpace: (shortage: NativeError | null) => void,
@@ -193,6 +211,7 @@ interface Addon {
   ) => NativeJournal;
   readonly NativeView: new () => NativeView;
   readonly NativeLinks: new (events: Uint8Array, listener: (bytes: number, own?: Buffer) => void) => NativeLinks;
+  readonly NativeBlobReads: new (directory: string, clusterId: string) => NativeBlobReads;
   readonly NativeTlsSession: new (
     context: object,
     isDialled: boolean,
@@ -224,6 +243,8 @@ interface Addon {
   limitOldGeneration(bytes: number): boolean;
   bootMillis(): number;
   tcpCounts(descriptor: number): TcpCounts | null;
+  /** Returns a new descriptor for the same open file, which the caller must close, or a negated errno. */
+  duplicateDescriptor(descriptor: number): number;
 }
 
 /** The JavaScript runtime in use. Bun and Deno have Node's documented APIs, but not the internals that servers use. */
@@ -237,61 +258,19 @@ try {
   failure = error;
 }
 
+if (binary !== undefined) portable.preferNative(binary);
+
+/** Returns the CRC32C checksum of `bytes[start, end)`, natively if the addon is there. See portable.ts. */
+export const crc32c: typeof portable.crc32c = portable.crc32c;
+
+/** Writes the CRC32C of each block of `data` into `sums`, natively if the addon is there. See portable.ts. */
+export const sumBlocks: typeof portable.sumBlocks = portable.sumBlocks;
+
 /** Returns the native addon. If it could not be loaded, throws NOT_BUILT with instructions for building it. */
 export function addon(): Addon {
   if (binary === undefined) throw failure;
   return binary;
 }
-
-const POLYNOMIAL = 0x82f63b78;
-
-/** Builds the lookup table for `plainCrc32c`. Entry `256 * n + byte` is the CRC of `byte` followed by `n` zeros. */
-function makeTable(): Int32Array {
-  const table = new Int32Array(8 * 256);
-  for (let byte = 0; byte < 256; byte++) {
-    let crc = byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? POLYNOMIAL : 0);
-    table[byte] = crc;
-  }
-  for (let at = 256; at < table.length; at++) table[at] = (table[at - 256]! >>> 8) ^ table[table[at - 256]! & 0xff]!;
-  return table;
-}
-
-let crcTable: Int32Array | undefined;
-
-/** Computes CRC32C in JavaScript, for a client without the addon. Processes eight bytes per step ("slicing by 8"). */
-export function plainCrc32c(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  if (!(start >= 0 && start <= end && end <= bytes.length)) throw new RangeError('start and end must be within bytes');
-  crcTable ??= makeTable();
-  const table = crcTable;
-  let crc = -1;
-  let at = start;
-  for (; at + 8 <= end; at += 8)
-    crc =
-      table[1792 + ((crc ^ bytes[at]!) & 0xff)]! ^
-      table[1536 + (((crc >>> 8) ^ bytes[at + 1]!) & 0xff)]! ^
-      table[1280 + (((crc >>> 16) ^ bytes[at + 2]!) & 0xff)]! ^
-      table[1024 + ((crc >>> 24) ^ bytes[at + 3]!)]! ^
-      table[768 + bytes[at + 4]!]! ^
-      table[512 + bytes[at + 5]!]! ^
-      table[256 + bytes[at + 6]!]! ^
-      table[bytes[at + 7]!]!;
-  for (; at < end; at++) crc = (crc >>> 8) ^ table[(crc ^ bytes[at]!) & 0xff]!;
-  return ~crc >>> 0;
-}
-
-/** Returns the CRC32C checksum of `bytes[start, end)`, by default of all bytes, as an unsigned 32-bit number. */
-export const crc32c: (bytes: Uint8Array, start?: number, end?: number) => number = binary?.crc32c ?? plainCrc32c;
-
-function plainSumBlocks(data: Uint8Array, sums: Uint8Array): void {
-  const view = new DataView(sums.buffer, sums.byteOffset, sums.length);
-  const bytes = (4 * data.length) / sums.length;
-  for (let block = 0; 4 * block < sums.length; block++)
-    view.setUint32(4 * block, crc32c(data, block * bytes, (block + 1) * bytes), true);
-}
-
-/** Splits `data` into equal blocks, one for every four bytes of `sums`, and writes each block's CRC32C into `sums`. */
-export const sumBlocks: (data: Uint8Array, sums: Uint8Array) => void = binary?.sumBlocks ?? plainSumBlocks;
 
 /**
  * Makes this process's sockets close sooner if the process is killed, so that other servers notice its death sooner.
@@ -307,13 +286,6 @@ export const releaseFreedMemory: () => Promise<void> = async () => binary?.relea
 
 /** Like `releaseFreedMemory`, but blocks for about 150 ms per GiB. Do not call it in a thread that runs Raft. */
 export const releaseFreedMemorySync: () => void = () => binary?.releaseFreedMemorySync();
-
-/**
- * Returns the milliseconds since the machine booted, with fractions, including time spent suspended. The value never
- * decreases. Without the addon it falls back to `performance.now`, which omits suspended time. That is enough for a
- * client, because only servers hold leases.
- */
-export const bootMillis: () => number = binary?.bootMillis ?? (() => performance.now());
 
 /** Returns the kernel's counters for a socket, or null if it is not a TCP connection or the addon is not loaded. */
 export const tcpCounts: (descriptor: number) => TcpCounts | null = binary?.tcpCounts ?? (() => null);

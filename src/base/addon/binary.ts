@@ -15,6 +15,9 @@ interface DenoGlobal {
   readonly Deno?: { readonly permissions: { querySync(wanted: { name: string }): { state: string } } };
 }
 
+const ADDONS_DISABLED =
+  'a flag of Node.js forbids addons; start Node.js without --no-addons, or add --allow-addons to the permission model';
+
 /** Returns the reason why no binary can load in this environment, or null if it is worth trying. */
 function obstacle(): string | null {
   if (process.platform !== 'linux') return `it needs Linux, and this is ${process.platform}`;
@@ -40,6 +43,8 @@ export function loadBinary(): unknown {
     return retrySync(() => require('./node-gyp-build.cjs'));
   } catch (cause) {
     throwIfShortage('the native journal cannot be loaded', cause);
+    if ((cause as NodeJS.ErrnoException | null)?.code === 'ERR_DLOPEN_DISABLED')
+      throw new ScriptoriumError('NOT_BUILT', `no native journal: ${ADDONS_DISABLED}`, { cause });
     const reason = cause instanceof Error ? cause.message.split('\n')[0] : cause;
     const system = `${process.platform}-${process.arch}`;
     throw new ScriptoriumError('NOT_BUILT', `no native journal for ${system}: ${remedy()} (${reason})`, { cause });

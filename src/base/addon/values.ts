@@ -1,4 +1,4 @@
-/** The types of the plain values that the native journal takes and returns. All numbers are integers below 2^53. */
+/** The types of the plain values that the native addon takes and returns. All numbers are integers below 2^53. */
 
 /** Names the cluster and the scribe that own a journal. It is written once, when the directory is formatted. */
 export interface JournalIdentity {
@@ -245,4 +245,22 @@ export interface InspectedBlock {
   readonly contentBytes: number;
   /** Its size on the disk, with header and padding. */
   readonly blockBytes: number;
+}
+
+/**
+ * What a scribe's read server (the addon's code that sends data blobs to readers) has done since the scribe started.
+ */
+export interface NativeReadStats {
+  /** The requests for data blobs that it has answered. */
+  readonly replies: number;
+  /** The bytes of the blocks in those replies. */
+  readonly replyBytes: number;
+  /** Its reads of blocks from the disk. Requests for adjacent blocks share a read. */
+  readonly diskReads: number;
+  /** The allowed requests that it has left to JavaScript, because a block was absent or damaged. */
+  readonly passedRequests: number;
+  /** The links that it has aborted, because their unsent replies occupied memory that other readers needed. */
+  readonly abortedLinks: number;
+  /** The memory that it has now. */
+  readonly memoryBytes: number;
 }

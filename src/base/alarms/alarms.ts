@@ -68,6 +68,8 @@ export interface Alarm extends Omit<AlarmKind, 'scope'> {
   readonly server?: string;
   /** The server's state as the dashboard shows it, in a word or two. The health checker sets it. */
   readonly state?: string;
+  /** The shard of a named machine that the alarm is about, such as `seats/3`. The health checker sets it. */
+  readonly shard?: string;
 }
 
 /** Options of `Alarms.raise` and `Alarms.update`. */
@@ -136,6 +138,8 @@ export class Alarms {
   readonly #clock: Pick<Clock, 'now' | 'wallMillis'>;
   #shared: Shared = { raised: new Map(), knownKinds: new Map(), server: 'this process' };
   #hasEnded = (): boolean => false;
+  /** What this view puts before each key and before each message (see `within`). */
+  #part = { key: '', titled: (message: string): string => message };
 
   constructor(log: Logger, clock: Pick<Clock, 'now' | 'wallMillis'> = systemClock) {
     this.#log = log;
@@ -157,7 +161,22 @@ export class Alarms {
   until(signal: AbortSignal): Alarms {
     const view = new Alarms(this.#log, this.#clock);
     view.#shared = this.#shared;
+    view.#part = this.#part;
     view.#hasEnded = () => signal.aborted || this.#hasEnded();
+    return view;
+  }
+
+  /**
+   * @internal Returns a view of the same list for one part of the server, such as a shard. The view raises, clears and
+   * lists only its own alarms, and begins each message with `title()`. The whole list includes these alarms.
+   */
+  within(part: string, title: () => string): Alarms {
+    const view = new Alarms(this.#log, this.#clock);
+    view.#shared = this.#shared;
+    const titled = (message: string): string =>
+      message.startsWith(`${title()} `) ? message : `${title()}: ${message}`;
+    view.#part = { key: `${this.#part.key}${part}\0`, titled };
+    view.#hasEnded = this.#hasEnded;
     return view;
   }
 
@@ -166,7 +185,7 @@ export class Alarms {
    * `sinceMillis`. The list holds at most 64 codes with 16 keys each, and ignores further alarms. Texts are truncated
    * to 1,000 characters.
    */
-  raise(kind: AlarmKind, message: string, { key = '', cause, forMillis }: AlarmOptions = {}): void {
+  raise(kind: AlarmKind, message: string, { key: ownKey = '', cause, forMillis }: AlarmOptions = {}): void {
     checkArgument('kind', kind, KIND);
     checkArgument('message', message, TEXT);
     if (forMillis !== undefined) checkArgument('forMillis', forMillis, integer(1));
@@ -174,6 +193,7 @@ export class Alarms {
     this.#remember(kind);
     this.#dropEnded();
     const { raised, server } = this.#shared;
+    const key = this.#part.key + ownKey;
     const ofKind = raised.get(kind.code) ?? new Map<string, Raised>();
     const earlier = ofKind.get(key)?.alarm;
     const isFull = ofKind.size === 0 ? raised.size >= MAX_KINDS : ofKind.size >= MAX_OF_KIND;
@@ -181,7 +201,7 @@ export class Alarms {
     const alarm = boundedAlarm({
       ...kind,
       subject: kind.scope === 'cluster' ? CLUSTER : server,
-      message,
+      message: this.#part.titled(message),
       detail: cause == null ? undefined : shown(cause),
       sinceMillis: earlier?.sinceMillis ?? this.#clock.wallMillis(),
     });
@@ -198,9 +218,9 @@ export class Alarms {
     if (this.#hasEnded()) return;
     this.#remember(kind);
     const ofKind = this.#shared.raised.get(kind.code);
-    const raised = ofKind?.get(key);
+    const raised = ofKind?.get(this.#part.key + key);
     if (raised === undefined) return;
-    ofKind?.delete(key);
+    ofKind?.delete(this.#part.key + key);
     announceChange();
     if (!raised.hasExpired()) this.#log.info({ alarm: kind.code, was: raised.alarm.message }, 'an alarm has ended');
   }
@@ -234,7 +254,8 @@ export class Alarms {
     this.#dropEnded();
     return [...this.#shared.raised]
       .filter(([code]) => kind === undefined || code === kind.code)
-      .flatMap(([, ofKind]) => Array.from(ofKind.values(), ({ alarm }) => alarm));
+      .flatMap(([, ofKind]) => [...ofKind].filter(([key]) => key.startsWith(this.#part.key)))
+      .map(([, { alarm }]) => alarm);
   }
 
   /** @internal The kinds that were ever raised or cleared here, so that the metric can report 0 for inactive kinds. */

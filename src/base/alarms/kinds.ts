@@ -89,6 +89,20 @@ export const CRASH_LOOP: AlarmKind = {
   remedy: 'fix what the error names; the alarm ends a minute after the last crash',
 };
 
+export const FAILED_SHARD_WORKER: AlarmKind = {
+  code: 'failed-shard-worker',
+  severity: 'warning',
+  costs: 'this process serves no calls for that shard meanwhile; its other shards are not affected',
+  remedy: 'fix what the error names; a failed worker is started again by itself',
+};
+
+export const UNSERVED_MACHINE: AlarmKind = {
+  code: 'unserved-machine',
+  severity: 'warning',
+  costs: 'calls of that named machine fail in this process; its other machines are not affected',
+  remedy: 'do what the alarm says; a machine that cannot be created yet is created as soon as that is possible',
+};
+
 export const UNREPEATABLE_STATE: AlarmKind = {
   code: 'unrepeatable-state',
   severity: 'warning',
@@ -160,6 +174,13 @@ export const OPEN_CHANGE: AlarmKind = {
   remedy: 'do what the message says, or let a large copy finish; `members remove` cancels the addition of a scribe',
 };
 
+export const HELD_DEPLOY: AlarmKind = {
+  code: 'held-deploy',
+  severity: 'warning',
+  costs: 'the old code goes on serving',
+  remedy: 'start that node with the new code, replace it, remove it, or deploy without it by `upgrade-code`',
+};
+
 export const SECOND_CLUSTER: AlarmKind = {
   code: 'second-cluster',
   severity: 'bad',
@@ -188,6 +209,13 @@ export const FAULTY_PEER: AlarmKind = {
   remedy: 'check the memory, the network and the version of that server; stop the server if the alarm persists',
 };
 
+export const FAILED_SHARD: AlarmKind = {
+  code: 'failed-shard',
+  severity: 'warning',
+  costs: 'that shard has one copy fewer, or a deleted shard still takes space',
+  remedy: 'fix what the error names; if the alarm stays, restart or replace the scribe',
+};
+
 export const FAILING_REPAIR: AlarmKind = {
   code: 'failing-repair',
   severity: 'warning',
@@ -200,6 +228,20 @@ export const FAILING_COMPACTION: AlarmKind = {
   severity: 'warning',
   costs: 'the scribe cannot free the disk space of old log entries and deleted records',
   remedy: 'fix what the error names; the scribe tries again each second',
+};
+
+export const FULL_QUOTA: AlarmKind = {
+  code: 'full-quota',
+  severity: 'bad',
+  costs: "the scribe stores the shard's writes slowly or not at all; the other shards go on",
+  remedy: 'delete data in the shard, free disk space, or raise the quota with `scriptorium machines quota NAME SIZE`',
+};
+
+export const STALLED_READERS: AlarmKind = {
+  code: 'stalled-readers',
+  severity: 'warning',
+  costs: 'those readers must ask another scribe or a worker, and other readers wait for memory',
+  remedy: 'look for clients that are blocked or have a slow network; the alarm ends a minute after the last abort',
 };
 
 export const WRONG_LOG_TIME: AlarmKind = {
@@ -218,12 +260,29 @@ export const FAILING_LEADER_TASK: AlarmKind = {
   remedy: 'fix the cause; the task is restarted automatically',
 };
 
+/** A raised alarm of this kind, and of the next, has the costs and the remedy of its bound. See bounds.ts. */
+export const FILLING_BOUND: AlarmKind = {
+  code: 'filling-bound',
+  severity: 'warning',
+  costs: 'none yet; the alarm says what happens once the bound is full',
+  remedy: 'do what the alarm says, before the bound is full',
+};
+
+export const FULL_BOUND: AlarmKind = {
+  code: 'full-bound',
+  severity: 'warning',
+  costs: 'the alarm says what is refused or forgotten',
+  remedy: 'do what the alarm says',
+};
+
 export const SERVER_ALARMS: readonly AlarmKind[] = [
   FAILING_JOB,
   UNUSABLE_FILE,
   FULL_PORT,
   REFUSED_CALLER,
   FAILED_SERVICE,
+  FAILED_SHARD_WORKER,
+  UNSERVED_MACHINE,
   FAILED_READ,
   HELD_WRITES,
   SLOWED_WRITES,
@@ -239,12 +298,18 @@ export const SERVER_ALARMS: readonly AlarmKind[] = [
   UNLISTED_MEMBER,
   NOT_A_MEMBER,
   OPEN_CHANGE,
+  HELD_DEPLOY,
   SECOND_CLUSTER,
   LOST_QUORUM,
   FENCED_SCRIBE,
   FAULTY_PEER,
+  FAILED_SHARD,
   FAILING_REPAIR,
   FAILING_COMPACTION,
+  FULL_QUOTA,
+  STALLED_READERS,
   WRONG_LOG_TIME,
   FAILING_LEADER_TASK,
+  FILLING_BOUND,
+  FULL_BOUND,
 ];

@@ -64,6 +64,10 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       summary: 'list timers that have thrown an error, and retry or drop them',
       commands: async () => (await import('../services/typed/timers.ts')).TIMER_COMMANDS,
     },
+    deliveries: {
+      summary: 'list the deliveries of events to a shard, and skip what stops one',
+      commands: async () => (await import('../services/typed/deliveries.ts')).DELIVERY_COMMANDS,
+    },
   },
   'Watch:': {
     status: {
@@ -117,6 +121,10 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
     members: {
       summary: 'list or change the scribes of a running cluster',
       commands: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
+    },
+    machines: {
+      summary: 'list or delete named machines, or set their quotas',
+      commands: async () => (await import('./change/machines.ts')).MACHINES_COMMANDS,
     },
     snapshot: {
       summary: 'take, list or export snapshots of the state machine',

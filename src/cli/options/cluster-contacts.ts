@@ -77,7 +77,7 @@ export async function reachCluster(
   settings: ClusterAccess & Pick<Contacts, 'workers'>,
 ): Promise<{ readonly contacts: Contacts; readonly tls: string | undefined }> {
   const { contacts, secret } = await contactsIn(settings);
-  assertReached(await new ClusterWatch().poll(contacts));
+  assertReached(await new ClusterWatch().pollShard(contacts));
   const { access = ANYBODY, ...addressed } = contacts;
   const certificates =
     secret === undefined

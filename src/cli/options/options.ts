@@ -295,6 +295,15 @@ export function choices<const C extends string>(spec: {
   };
 }
 
+const SIZE_UNITS = ['KiB', 'MiB', 'GiB', 'TiB'];
+
+/** Converts a size like `512MiB` to bytes. Returns undefined if `given` is no such size, or is 0. */
+export function bytesIn(given: unknown): number | undefined {
+  const [, count, unit = ''] = /^(\d+) ?([KMGT]iB)$/.exec(String(given)) ?? [];
+  const bytes = Number(count) * 1024 ** (SIZE_UNITS.indexOf(unit) + 1);
+  return Number.isSafeInteger(bytes) && bytes > 0 ? bytes : undefined;
+}
+
 /** Splits one item of a `scribeList` option, `id=host:port`, into id and address. */
 export function parseScribe(text: string): { readonly scribeId: string; readonly address: string } {
   const split = text.indexOf('=');

@@ -138,6 +138,10 @@ export class ScribeCore {
   get configuration(): LoggedConfiguration {
     return this.#membership.logged;
   }
+  /** The newest readable configuration that is known to be committed. After a restart, it may be an older one again. */
+  get committedConfiguration(): LoggedConfiguration | undefined {
+    return this.#log.configurationThrough(this.#commit.index);
+  }
   /**
    * The voters before any change that this scribe does not know to be complete and committed. A quorum of these voters
    * may still be needed to elect a leader.

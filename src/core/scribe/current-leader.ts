@@ -2,7 +2,8 @@
  * The current leader, as a scribe sees it. A worker that is cut off from a healthy leader must not be able to depose
  * that leader. So the scribe votes for no other worker while the leader is live (R8) or holds a lease (R22). The scribe
  * also notifies the workers when a new leader appears, and when the leader's link closes. The notice of a closed link
- * lets a failover start immediately (R9).
+ * lets a failover start immediately (R9). A restarted scribe that has met no leader sends the same notice as soon as it
+ * may vote again (R10).
  */
 import { assert } from '../assert.ts';
 import type { Peer, ScribeOptions, Send } from '../effects.ts';
@@ -94,13 +95,15 @@ export class CurrentLeader {
   #leader: Leader | null = null;
   /**
    * When to tell the workers that the leader is gone. If the leader's link closes during a lease, the notice is delayed
-   * until the lease expires, because no election can succeed earlier. Infinity if no notice is pending.
+   * until the lease expires, because no election can succeed earlier. After a restart, it is when the presumed lease
+   * expires. Infinity if no notice is pending.
    */
   #noticeAt = Number.POSITIVE_INFINITY;
 
   constructor(options: ScribeOptions, term: Term, now: number) {
     this.#leaderTimeoutMillis = options.electionTimeoutMinMillis;
     this.#promise = new VotePromise(options, term, now);
+    if (options.presumedLeaseMillis > 0) this.#noticeAt = this.#promise.until;
   }
 
   get leader(): Leader | null {
@@ -184,13 +187,13 @@ export class CurrentLeader {
   }
 
   /**
-   * Returns true if the scribe must now tell the workers that the leader is gone: the leader's link is still closed,
-   * and its lease has just expired.
+   * Returns true if the scribe must now tell the workers that the leader is gone: a lease has just expired, and
+   * the scribe has no leader with an open link.
    */
   tick(now: number): boolean {
     if (now < this.#noticeAt) return false;
     this.#noticeAt = Number.POSITIVE_INFINITY;
-    return this.#leader?.linked === false;
+    return this.#leader?.linked !== true;
   }
 
   /** Returns the message that tells a newly connected worker who leads. Returns none unless the leader is live. */

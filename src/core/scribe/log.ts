@@ -97,8 +97,17 @@ export class ScribeLog {
 
   /** The newest readable configuration at or before `index`. If there is none, the oldest readable configuration. */
   configurationAt(index: Index): LoggedConfiguration | undefined {
-    const readable = this.#configurations.filter((found): found is LoggedConfiguration => found.configuration !== null);
-    return readable.findLast(({ id }) => id.index <= index) ?? readable[0];
+    return (
+      this.configurationThrough(index) ??
+      this.#configurations.find((found): found is LoggedConfiguration => found.configuration !== null)
+    );
+  }
+
+  /** The newest readable configuration at or before `index`; undefined if there is none. */
+  configurationThrough(index: Index): LoggedConfiguration | undefined {
+    return this.#configurations.findLast(
+      (found): found is LoggedConfiguration => found.configuration !== null && found.id.index <= index,
+    );
   }
 
   /** True if some configuration since the start of the log gives this disk a vote, or is unreadable. */

@@ -34,7 +34,7 @@ import {
   type TakeOver,
   workerKey,
 } from '../messages.ts';
-import { membersOf } from '../quorum.ts';
+import { membersOf, votersOf } from '../quorum.ts';
 import {
   type EntryId,
   type Index,
@@ -90,8 +90,11 @@ export class WorkerCore {
     this.#electionTiming = new ElectionTiming(this.#state);
     this.#forwardedReads = new ForwardedReads(this.#state);
     // Start the first election soon. It begins with a probe, which cannot depose a leader (R7), and which usually finds
-    // the current leader.
-    this.#electionAt = start.now + start.random() * start.options.heartbeatMillis;
+    // the current leader. The random wait keeps workers that start together from splitting the votes. A single vote
+    // cannot be split.
+    const waitMillis = start.random() * start.options.heartbeatMillis;
+    const hasSoleVoter = votersOf(this.#state.configuration.configuration).length === 1;
+    this.#electionAt = start.now + (hasSoleVoter ? 0 : waitMillis);
   }
 
   get role(): Role {

@@ -6,6 +6,9 @@
  * the scribe reports that to all workers, and assigns each worker a turn, which is its place in a queue: 0, 1, 2 and so
  * on. Once a vote quorum of scribes has reported, the worker with turn 0 asks for votes immediately. Each other worker
  * waits long enough for the workers before it to win. All this affects only timing: the votes alone decide who leads.
+ *
+ * A restarted scribe refuses all votes for a while (R10), and then reports in the same way that it has no leader. A
+ * worker that has started together with the scribes thus learns when its election can succeed.
  */
 import { assert } from '../assert.ts';
 import { type LeaderGone, type PeerKey, type ProbeReply, scribeKey, workerKey } from '../messages.ts';
@@ -65,13 +68,15 @@ export class ElectionTiming {
     if (missed === null || this.#hasUsedTurn) return Number.POSITIVE_INFINITY;
     const unit = this.#state.options.electionTimeoutMinMillis;
     if (this.#quorumAt === null) return missed.at + unit * (missed.waitShare + lagShare(this.#lag));
-    return this.#quorumAt + unit * (TURN * this.#turn + lagShare(this.#lag));
+    // After a restart of all servers every worker lags, so nobody would gain from a wait for the lag.
+    return this.#quorumAt + unit * (TURN * this.#turn + (this.#isAfterRestart ? 0 : lagShare(this.#lag)));
   }
 
   /** Records a scribe's report that its link to the leader has closed. */
   leaderReportedGone(from: PeerKey, gone: LeaderGone): void {
     const { leader, now } = this.#state;
     if (gone.answer.term < (leader?.term ?? 0)) return; // ignore reports about an older leader
+    if (gone.answer.leader === null && leader !== null) return; // the leader may not have reached that scribe yet
     if (!this.#isFresh) {
       this.#reports = new Map();
       this.#reportedAt = now;
@@ -109,12 +114,13 @@ export class ElectionTiming {
 
   /**
    * Marks this worker's turn as used, and returns the probe answers from the scribes' reports. Returns no answers if
-   * the first report is older than one heartbeat interval, because the leader may have come back since (R7).
+   * the first report is older than one heartbeat interval, because the leader may have come back since (R7). Nor does
+   * it return any after a restart, because the first election of a worker must try to hear all voters (R31).
    */
   take(): ProbeResults {
     const { now, options } = this.#state;
     const results =
-      this.#reports.size > 0 && now - this.#reportedAt <= options.heartbeatMillis
+      this.#reports.size > 0 && !this.#isAfterRestart && now - this.#reportedAt <= options.heartbeatMillis
         ? { answers: new Map([...this.#reports].map(([key, { answer }]) => [key, answer])), since: this.#reportedAt }
         : NO_REPLIES;
     this.#reports = new Map();
@@ -127,6 +133,11 @@ export class ElectionTiming {
   get #isFresh(): boolean {
     const { now, options } = this.#state;
     return this.#reports.size > 0 && now - this.#reportedAt < options.electionTimeoutMinMillis;
+  }
+
+  /** True if none of the reporting scribes has had a leader since its start. */
+  get #isAfterRestart(): boolean {
+    return [...this.#reports.values()].every(({ answer }) => answer.leader === null);
   }
 
   #hasQuorumReported(): boolean {

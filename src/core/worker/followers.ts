@@ -14,6 +14,7 @@ import { MAX_SCRIBES } from '../limits.ts';
 import { type Append, type AppendReply, type PeerKey, scribeKey } from '../messages.ts';
 import { isMember, isNonVoter, membersOf } from '../quorum.ts';
 import { type Batch, type EntryId, type Index, lastIndex, type ScribeMember, type StorageUuid } from '../types.ts';
+import { HeartbeatPace } from './heartbeat-pace.ts';
 import type { Admission, ReadIndex } from './read-index.ts';
 import type { WorkerState } from './state.ts';
 
@@ -167,12 +168,14 @@ export class Followers {
   /** The last append that was built. Followers at the same position share this object, so it is encoded once. */
   #shared: Append | null = null;
   #heartbeatAt: number;
+  readonly #pace: HeartbeatPace | null;
 
   /** @param caughtUp The scribes whose logs are known to end where the leader's log ends. They need no probe. */
   constructor(state: WorkerState, reads: Pick<ReadIndex, 'round'>, caughtUp: ReadonlySet<PeerKey>) {
     this.#state = state;
     this.#reads = reads;
     this.#heartbeatAt = state.now + state.options.heartbeatMillis;
+    this.#pace = HeartbeatPace.of(state.options, state.now);
     this.reconfigure();
     for (const [key, progress] of this.#progress) if (caughtUp.has(key)) progress.stream();
   }
@@ -264,8 +267,11 @@ export class Followers {
     return this.#progressOf(storageUuid)?.promisedRound ?? 0;
   }
 
-  answeredAt(storageUuid: StorageUuid): number {
-    return this.#progressOf(storageUuid)?.answeredAt ?? Number.NEGATIVE_INFINITY;
+  /** True if the scribe has answered within the maximum election timeout (R8). */
+  hasAnswered(storageUuid: StorageUuid): boolean {
+    const { now, options } = this.#state;
+    const answeredAt = this.#progressOf(storageUuid)?.answeredAt ?? Number.NEGATIVE_INFINITY;
+    return now - answeredAt < options.electionTimeoutMaxMillis + (this.#pace?.allowanceMillis(now) ?? 0);
   }
 
   get learners(): ReadonlySet<PeerKey> {
@@ -523,11 +529,33 @@ export class Followers {
     }
   }
 
+  /** Ends the slow heartbeats of an idle leader (heartbeat-pace.ts). */
+  noteActivity(): void {
+    if (this.#pace === null) return;
+    const { now, options } = this.#state;
+    this.#pace.noteActivity(now);
+    this.#heartbeatAt = Math.min(this.#heartbeatAt, now + options.heartbeatMillis);
+  }
+
+  /** True if the whole log is committed, and every connected follower has it. */
+  get #isSettled(): boolean {
+    const { log, commit } = this.#state;
+    for (const [key, { match }] of this.#progress) if (match < commit && this.#state.linked(key)) return false;
+    return commit === log.tail.index;
+  }
+
+  /** How long the followers must wait for this leader's next message before they suspect the leader (R8). */
+  get #leaderTimeoutMillis(): number {
+    return this.#state.options.electionTimeoutMinMillis + (this.#pace?.delayMillis ?? 0);
+  }
+
   /** Sends heartbeats if they are due. Also repeats an order to read from a scribe if the follower made no progress. */
   heartbeat(): void {
     const { now, options } = this.#state;
     if (now < this.#heartbeatAt) return;
-    this.#heartbeatAt = now + options.heartbeatMillis;
+    if (this.#isSettled) this.#pace?.slowDownIfIdle(now);
+    else this.#pace?.noteActivity(now);
+    this.#heartbeatAt = now + options.heartbeatMillis + (this.#pace?.delayMillis ?? 0);
     if (this.#leaving.length > 0 && now >= this.#farewellUntil) {
       this.#leaving = [];
       this.#state.changed = true;
@@ -547,7 +575,8 @@ export class Followers {
   /** Sends one append, which may have no batches. If `echo` is true, the follower is asked to answer immediately. */
   #append(key: PeerKey, progress: Progress, batches: readonly Batch[], echo: boolean): void {
     const { log, term, identity, commit, now, options } = this.#state;
-    const { leaseMillis, electionTimeoutMinMillis: leaderTimeoutMillis } = options;
+    const { leaseMillis } = options;
+    const leaderTimeoutMillis = this.#leaderTimeoutMillis;
     const { round } = this.#reads;
     assert(this.#state.role === 'leader', 'only a leader sends appends');
     const prev = log.terms.idAt(Math.max(progress.next - 1, log.base.index));
@@ -560,6 +589,7 @@ export class Followers {
       batches.every((batch, position) => batch === shared.batches[position]) &&
       shared.commit === commit &&
       shared.round === round &&
+      shared.leaderTimeoutMillis === leaderTimeoutMillis &&
       shared.echo === echo;
     const message: Append = same
       ? shared
@@ -590,7 +620,7 @@ export class Followers {
    * memory would find that entry gone whenever it arrived, and would never get back to `replicate` mode.
    */
   #tellToFetch(key: PeerKey, progress: Progress, needed: EntryId): void {
-    const { term, identity, configuration, now, options, log, commit } = this.#state;
+    const { term, identity, configuration, now, log, commit } = this.#state;
     assert(needed.index <= commit, 'a follower is sent to a scribe only for committed entries');
     if (progress.waiting) return;
     const holders = membersOf(configuration.configuration).filter(
@@ -606,7 +636,7 @@ export class Followers {
     const { incarnation } = identity;
     // The follower needs the address of the scribe to read from, which its own log may not contain yet.
     if (progress.match < configuration.id.index) this.#tellConfiguration(key);
-    const leaderTimeoutMillis = options.electionTimeoutMinMillis;
+    const leaderTimeoutMillis = this.#leaderTimeoutMillis;
     this.#state.send(key, { kind: 'fetch', term, incarnation, source: source.storageUuid, upTo, leaderTimeoutMillis });
   }
 }

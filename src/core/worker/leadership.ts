@@ -148,6 +148,7 @@ export class Leadership {
       this.#serve(read, this.#state.commit);
       return;
     }
+    this.#followers.noteActivity();
     this.#reads.add(read);
     this.#beginReads();
   }
@@ -167,6 +168,7 @@ export class Leadership {
   }
 
   linkDown(from: PeerKey): void {
+    this.#followers.noteActivity();
     this.#followers.linkDown(from);
     this.#transfer.linkDown(from);
   }
@@ -213,9 +215,8 @@ export class Leadership {
    * maximum election timeout, which is twice the configured one. The worker must then stop leading (R8).
    */
   tick(): boolean {
-    const { now, options, configuration } = this.#state;
-    const hasAnswered = (uuid: StorageUuid): boolean =>
-      now - this.#followers.answeredAt(uuid) < options.electionTimeoutMaxMillis;
+    const { now, configuration } = this.#state;
+    const hasAnswered = (uuid: StorageUuid): boolean => this.#followers.hasAnswered(uuid);
     if (!isCommitQuorum(configuration.configuration, hasAnswered)) return false;
     if (now >= this.#followers.heartbeatAt) this.#renewLease();
     this.#followers.heartbeat();
@@ -306,6 +307,7 @@ export class Leadership {
   }
 
   #replicate(): void {
+    this.#followers.noteActivity();
     this.#followers.supplyAll();
   }
 

@@ -3,6 +3,7 @@
  * of peers say about each voter.
  */
 import { isMember, membersOf } from '../quorum.ts';
+import type { LaggingShard } from '../shard-lag.ts';
 import type { Configuration, ScribeMember, StorageUuid, Term } from '../types.ts';
 import type { ZoneOf } from '../zones.ts';
 
@@ -41,6 +42,8 @@ export interface Observation {
   /** The spares that answer at those addresses and can store a log. They are blank, or have already begun to join. */
   readonly spares: readonly ScribeMember[];
   readonly zoneOf: ZoneOf;
+  /** The other shards that do not have this configuration's voters yet. */
+  readonly laggingShards?: readonly LaggingShard[];
 }
 
 /** Returns the scribe's answer, if the scribe has answered at the address that it gives as its own. */

@@ -13,6 +13,7 @@
  * The rules here prevent these things:
  * - removing a scribe that is only cut off from the leader, or that only a stale list omits;
  * - removing a scribe whose data may be needed to repair another scribe;
+ * - removing a working scribe on which a lagging shard relies (R36);
  * - leaving fewer voters than the lists name;
  * - spreading the scribes less evenly over the zones.
  *
@@ -21,6 +22,7 @@
 import { assert } from '../assert.ts';
 import { isStable, type MembershipChange, planChange } from '../membership.ts';
 import { isCommitQuorum, isMember, isNonVoter } from '../quorum.ts';
+import { describeLag, whyShardsKeep } from '../shard-lag.ts';
 import type { Configuration, ScribeMember, StorageUuid } from '../types.ts';
 import { whyWorse } from '../zones.ts';
 import { type AnsweringScribe, answerOf, type Observation, PeerLists } from './observation.ts';
@@ -58,7 +60,7 @@ const RETRY_MILLIS = 30_000;
 export type Decision = { readonly kind: 'none' } | Wait | Step;
 type Wait = { readonly kind: 'wait'; readonly why: string; readonly isForSpare?: true };
 type Step = {
-  readonly kind: 'add' | 'remove' | 'replace' | 'undo';
+  readonly kind: 'add' | 'remove' | 'replace' | 'quorums' | 'undo';
   readonly change: MembershipChange;
   readonly what: string;
 };
@@ -70,8 +72,13 @@ export interface JoinVerdict {
   readonly why: string;
   /** Whether another node lists the scribe; null if that is not known. */
   readonly isListed: boolean | null;
-  /** True if the scribe is not in the committed configuration, and a quorum of the voters has all data intact. */
+  /**
+   * True if the scribe is not in the committed configuration, a quorum of the voters has all data intact, and every
+   * other shard has these voters too.
+   */
   readonly isDispensable: boolean;
+  /** Names the shards that do not have these voters yet, and the remedy. Absent if there is no such shard. */
+  readonly shardLag?: string;
 }
 
 /** Tracks for how long each scribe has met some condition without interruption. */
@@ -165,14 +172,17 @@ export class Reconciler {
   /** Says whether a scribe is a member, and what it waits for. Call this only after `observe`. */
   verdictOn(scribe: ScribeMember): JoinVerdict {
     assert(this.#last !== null, 'a verdict follows from an observation');
-    const { configuration, isCommitted, healthy, lists } = this.#last;
+    const { configuration, isCommitted, healthy, lists, laggingShards = [] } = this.#last;
+    const shardLag = describeLag(laggingShards);
     const isIn = isMember(configuration, scribe.storageUuid);
     const otherwise = isIn ? 'it is copying the log' : 'the leader has not considered it yet';
     return {
       isMember: isIn,
       why: this.#reasons.get(scribe.storageUuid) ?? otherwise,
       isListed: lists.isKnownToBeListed(scribe),
-      isDispensable: !isIn && isCommitted && isCommitQuorum(configuration, (uuid) => healthy.has(uuid)),
+      isDispensable:
+        !isIn && isCommitted && shardLag === null && isCommitQuorum(configuration, (uuid) => healthy.has(uuid)),
+      ...(shardLag !== null && { shardLag }),
     };
   }
 
@@ -390,7 +400,9 @@ export class Reconciler {
     const unwell = seen.configuration.scribes.filter(
       (scribe) => scribe !== voter && !seen.healthy.has(scribe.storageUuid),
     );
-    return unwell.length === 0 ? null : `${names(unwell)} must first be healthy`;
+    if (unwell.length !== 0) return `${names(unwell)} must first be healthy`;
+    const isBroken = answerOf(seen, voter)?.canStore === false;
+    return isBroken ? null : whyShardsKeep(seen.laggingShards ?? [], voter.storageUuid);
   }
 
   /** Decides on removing a voter without a replacement. Returns null if the lists do not ask for that. */

@@ -8,6 +8,7 @@
  */
 import { assert } from '../assert.ts';
 import { isSingleEntryChange, isStable, type MembershipChange, nextStep, planChange } from '../membership.ts';
+import { CHANGE_UNDER_WAY } from '../shards.ts';
 import type { Configuration, Index, StorageUuid } from '../types.ts';
 import type { WorkerState } from './state.ts';
 
@@ -40,7 +41,7 @@ export class Reconfiguration {
     const isSingleEntry = isSingleEntryChange(configuration.configuration, change);
     const plan = planChange(configuration.configuration, change);
     if (plan.kind === 'refused' || (plan.kind === 'append' && configuration.id.index > commit)) {
-      const reason = plan.kind === 'refused' ? plan.reason : 'another change of the members is under way';
+      const reason = plan.kind === 'refused' ? plan.reason : CHANGE_UNDER_WAY;
       this.#state.answerChange({ request, outcome: 'refused', reason });
       return null;
     }

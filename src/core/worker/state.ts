@@ -98,6 +98,8 @@ export class WorkerState {
    */
   #loggedConfigurations: LoggedConfiguration[] = [];
   #configuration: LoggedConfiguration;
+  /** The keys of the active configuration's members; null until they are needed. Every commit looks them up. */
+  #scribes: readonly PeerKey[] | null = null;
   /** The last number that `nextRequest` returned. */
   #requests = 0;
   // The effects of the current step. `WorkerEffects` explains them.
@@ -177,7 +179,8 @@ export class WorkerState {
   }
 
   get scribes(): readonly PeerKey[] {
-    return membersOf(this.#configuration.configuration).map(({ storageUuid }) => scribeKey(storageUuid));
+    this.#scribes ??= membersOf(this.#configuration.configuration).map(({ storageUuid }) => scribeKey(storageUuid));
+    return this.#scribes;
   }
 
   /** True if the state machine is so far behind that accepting more entries would only fill memory. */
@@ -389,6 +392,7 @@ export class WorkerState {
     const configuration = isHeard ? heard : logged;
     if (sameId(configuration.id, this.#configuration.id)) return;
     this.#configuration = configuration;
+    this.#scribes = null;
     this.changed = true;
   }
 }

@@ -32,8 +32,6 @@ export type Output =
 export type FromThread =
   | Answer
   | Output
-  /** Gives back the buffer of a frame that the node's thread no longer needs, for the application's thread to reuse. */
-  | { readonly kind: 'spare'; readonly memory: ArrayBuffer }
   | { readonly kind: 'started'; readonly address: string }
   | { readonly kind: 'view'; readonly view: View }
   | { readonly kind: 'failed'; readonly error: EncodedError };

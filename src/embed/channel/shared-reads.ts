@@ -3,6 +3,7 @@
  * loop and have equal options. The queries share a message and a deadline, so each costs little more than its promise.
  * Each query is still answered separately, because a query that waits for a state change must not delay the others.
  */
+import { unpinned } from '../../base/unpinned.ts';
 import { EncodedCommands } from '../../node/client/encoded-commands.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 
@@ -29,7 +30,7 @@ export class SharedReads {
 
   /** Settles the promise of the query at `position`. Returns true if all queries are now answered. */
   answer(position: number, answer: Uint8Array | Error): boolean {
-    this.#callers[position]?.(ArrayBuffer.isView(answer) ? answer : Promise.reject(answer));
+    this.#callers[position]?.(ArrayBuffer.isView(answer) ? unpinned(answer) : Promise.reject(answer));
     this.#callers[position] = null;
     return ++this.#answers === this.queries.count;
   }

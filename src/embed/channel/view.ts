@@ -19,10 +19,27 @@ export interface Member {
   readonly isVoter: boolean;
 }
 
+/** Whether the cluster runs the code that a node was started with. */
+export interface NodeCode {
+  /** The hash of the code that this node was started with, including its settings. */
+  readonly own: string;
+  /** The hash of the code that the cluster runs. */
+  readonly running: string;
+  /**
+   * - `running`: the cluster runs this node's code.
+   * - `waiting`: it runs other code, and will deploy this node's code when all nodes have it.
+   * - `refused`: this node's code has failed its dry run, or an operator has replaced it.
+   */
+  readonly state: 'running' | 'waiting' | 'refused';
+  /** What the deploy waits for, or why it is refused. Null if this node's code runs. */
+  readonly reason: string | null;
+}
+
 export interface View {
   readonly leader: Leader | null;
   readonly members: readonly Member[];
   readonly alarms: readonly Alarm[];
+  readonly code: NodeCode | null;
 }
 
-export const EMPTY_VIEW: View = { leader: null, members: [], alarms: [] };
+export const EMPTY_VIEW: View = { leader: null, members: [], alarms: [], code: null };

@@ -13,8 +13,10 @@ import { ROOT } from '../../apps/streams/paths.ts';
 import { type Alarms, shown } from '../../base/alarms/alarms.ts';
 import { checkArgument, withMethods } from '../../base/options.ts';
 import { lazily } from '../../base/shortage.ts';
+import { isSharded } from '../../node/client/by-shard.ts';
 import type { CallOptions, LogService } from '../../node/client/log-service.ts';
 import { PAGES, type Page, PROBES, plain } from '../../ops/admin/page.ts';
+import type { WorkerRequests } from '../worker-requests.ts';
 import { fromFetch, fromNode, type Incoming } from './incoming.ts';
 import { NodeConnection } from './node-connection.ts';
 import {
@@ -28,7 +30,7 @@ import {
 } from './options.ts';
 import { Registration } from './registry.ts';
 import type { HandlerRequests } from './requests.ts';
-import type { MountedStreams } from './streams.ts';
+import type { MountedStreams, StreamsSource } from './streams.ts';
 
 // These modules are imported as soon as a handler is made. The first request is a bad moment, because it may be part of
 // a burst of connections that uses up the descriptors. If the early import is refused, a request tries again.
@@ -36,6 +38,7 @@ const importListener = lazily(() => import('../../net/fetch-listener.ts'));
 const importStreams = lazily(() => import('./streams.ts'));
 
 const REGISTRY = withMethods('a Registry of prom-client', 'registerMetric', 'getSingleMetric', 'removeSingleMetric');
+const SHARD_OF_NODE = withMethods('a machine of `node.machines`, or one of its shards', 'hasLogs');
 const NOT_FOUND = plain(
   404,
   'not executed: there is no such path; if there should be, check the options `prefix` and `allow` of the handler',
@@ -56,13 +59,15 @@ async function nodeListener(handle: (incoming: Incoming) => void) {
   );
 }
 
+type Requests = HandlerRequests & Pick<WorkerRequests, 'hasLogs'>;
+
 /** Runs a function of requests.ts in the node's thread. */
 interface Thread {
-  request<Name extends keyof HandlerRequests>(
+  request<Name extends keyof Requests>(
     name: Name,
-    input: Parameters<HandlerRequests[Name]>[1],
+    input: Parameters<Requests[Name]>[1],
     options?: CallOptions,
-  ): Promise<Awaited<ReturnType<HandlerRequests[Name]>>>;
+  ): Promise<Awaited<ReturnType<Requests[Name]>>>;
 }
 
 export class Handlers {
@@ -122,17 +127,30 @@ export class Handlers {
   streams(options: StreamsHandlerOptions): HttpHandler {
     checkStreamsOptions(options);
     importStreams().catch(() => {});
+    const source = this.#sourceOf(options.machine);
     const owns = (path: string): boolean => path.startsWith(ROOT);
     return this.#handler(options, owns, async (incoming, path) =>
-      (this.#streams ?? (await this.#loadStreams())).serve(incoming, path, options),
+      (this.#streams ?? (await this.#loadStreams())).serve(incoming, path, options, source),
     );
+  }
+
+  #sourceOf(service: StreamsHandlerOptions['machine']): StreamsSource {
+    if (service === undefined)
+      return { service: this.#service, hasLogs: (signal) => this.#thread.request('hasLogs', null, { signal }) };
+    const shards = (isSharded(service) ? service.shards : [service]) as readonly (LogService & StreamsSource)[];
+    for (const shard of shards) checkArgument('machine', shard, SHARD_OF_NODE);
+    // All shards run the same machine, so the first answer counts, and a shard that is down delays no other shard.
+    const hasLogs = (signal: AbortSignal): Promise<boolean> =>
+      Promise.any(shards.map((shard) => shard.hasLogs(signal))).catch(({ errors }: AggregateError) =>
+        Promise.reject(errors[0]),
+      );
+    return { service, hasLogs };
   }
 
   async #loadStreams(): Promise<MountedStreams> {
     const { MountedStreams } = await importStreams();
     if (this.#streams !== null) return this.#streams;
-    const hasLogs = (signal: AbortSignal) => this.#thread.request('hasLogs', null, { signal });
-    this.#streams = new MountedStreams({ service: this.#service, raise: this.#raiseAlarm, hasLogs });
+    this.#streams = new MountedStreams({ raise: this.#raiseAlarm });
     if (this.#isStopping) await this.#streams.close();
     return this.#streams;
   }

@@ -1,6 +1,8 @@
 /** The public types of an embedded node's HTTP handlers and metrics, and the checks of their options. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { FUNCTION, matching, optionsCheck, required, rule, TEXT } from '../../base/options.ts';
+import { FUNCTION, matching, OBJECT, optionsCheck, required, rule, TEXT } from '../../base/options.ts';
+import type { LogService } from '../../node/client/log-service.ts';
+import type { Sharded } from '../../node/client/sharded.ts';
 
 /** Answers requests in the application's own HTTP server. */
 export interface HttpHandler {
@@ -54,6 +56,13 @@ export interface StreamsHandlerOptions extends HandlerOptions {
   readonly read: StreamAccess;
   /** Which streams may be created, appended to, closed, trimmed and deleted. By default, all streams are read-only. */
   readonly write?: StreamAccess;
+  /**
+   * Whose logs are served: a machine of `node.machines`, or one of its shards. The streams of a machine with several
+   * shards are spread by their names, as with `NamedLogs`. The events of a typed machine are in the shard that has emitted
+   * them, whatever their log is called, so give a single shard to serve events.
+   * @defaultValue the machine in the node's option `machine`
+   */
+  readonly machine?: LogService | Sharded<LogService>;
 }
 
 /** The methods of prom-client's `Registry` that a node uses. */
@@ -77,4 +86,5 @@ export const checkStreamsOptions = optionsCheck<StreamsHandlerOptions>({
   prefix,
   read: required(ACCESS),
   write: ACCESS,
+  machine: OBJECT,
 });

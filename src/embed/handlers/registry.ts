@@ -1,5 +1,6 @@
 /** Publishes the metrics of embedded nodes in an application's prom-client registry, for `node.registerMetrics()`. */
-import { collectorOf, type Metric, merged } from '../../ops/admin/exposition.ts';
+import type { Metric } from '../../net/status/histogram.ts';
+import { collectorOf, merged } from '../../ops/admin/exposition.ts';
 import type { MetricsRegistry } from './options.ts';
 
 /** Fetches the metrics of one node. Never rejects. */

@@ -3,10 +3,11 @@
  * They render admin pages, read metrics and raise alarms. They are part of `REQUESTS` in ../requests.ts.
  */
 
+import { CommandMetrics } from '../../apps/typed/telemetry/command-metrics.ts';
 import type { AlarmKind, AlarmOptions } from '../../base/alarms/alarms.ts';
 import { lazily } from '../../base/shortage.ts';
+import type { Metric } from '../../net/status/histogram.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
-import type { WorkerNode } from '../../node/worker/node.ts';
 import { withLabels } from '../../ops/admin/exposition.ts';
 import type { AdminNode } from '../../ops/admin/nodes.ts';
 import type { Answers } from '../../ops/admin/pages.ts';
@@ -26,7 +27,6 @@ export interface StreamsReport {
 
 type Context = {
   readonly servers: AdminNode;
-  withWorker(use: (worker: WorkerNode) => Promise<boolean>): Promise<boolean>;
 };
 
 type PageInput = {
@@ -48,6 +48,17 @@ async function answersOf(servers: AdminNode, streams: StreamsReport | null): Pro
   return answers;
 }
 
+/**
+ * Returns, without samples, the metrics of commands that `own` lacks because their service has not started. A registry
+ * shows a new metric only from its second scrape on, so the first errors of a command could otherwise be missing.
+ */
+function namesOfCommandMetrics(own: readonly Metric[]): readonly Metric[] {
+  const empty = new CommandMetrics();
+  return [...empty.counters(), ...empty.histograms()]
+    .filter(({ name }) => !own.some((metric) => metric.name === name))
+    .map((metric) => ({ ...metric, samples: [] }));
+}
+
 export const HANDLER_REQUESTS = {
   async importPages(_context: Context, _: null): Promise<void> {
     for (const load of [importNodes, importPages, importMetrics]) await load();
@@ -62,11 +73,8 @@ export const HANDLER_REQUESTS = {
   async metrics({ servers }: Context, streams: StreamsReport | null) {
     const { eventLoopMetric } = await importMetrics();
     const own = await (await answersOf(servers, streams)).metrics();
-    return withLabels({ node: servers.address }, [eventLoopMetric(), ...own]);
+    return withLabels({ node: servers.address }, [eventLoopMetric(), ...own, ...namesOfCommandMetrics(own)]);
   },
-
-  hasLogs: ({ withWorker }: Context, _: null) =>
-    withWorker(async ({ requiredServices }) => requiredServices.includes('logs')),
 
   raiseAlarm({ servers }: Context, alarm: [AlarmKind, string, AlarmOptions]): void {
     (servers.worker ?? servers.scribe?.metrics)?.alarms.raise(...alarm);

@@ -17,6 +17,7 @@ import type { Alarms } from '../../base/alarms/alarms.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { descriptorBudget } from '../../net/descriptor-budget.ts';
 import type { LogService } from '../../node/client/log-service.ts';
+import type { Sharded } from '../../node/client/sharded.ts';
 import type { Incoming } from './incoming.ts';
 import type { StreamAccess, StreamsHandlerOptions } from './options.ts';
 import type { StreamsReport } from './requests.ts';
@@ -38,33 +39,49 @@ const NO_LOGS = new Refusal(
   'not executed: streams need a node with the role `worker`, and either a typed state machine or scriptorium/logs',
 );
 
-/** What the streams need from the embedded node. */
-export interface StreamsHost extends Pick<Alarms, 'raise'> {
-  readonly service: LogService;
-  /** Resolves with whether the state machine has named logs. Waits until the node's worker runs. */
+/** The logs that one handler serves: those of the node's own machine, of a named machine, or of one shard. */
+export interface StreamsSource {
+  readonly service: LogService | Sharded<LogService>;
+  /** Resolves with whether the state machine has named logs. Waits until a worker of the node runs that machine. */
   hasLogs(signal: AbortSignal): Promise<boolean>;
+}
+
+interface Mount {
+  readonly source: StreamsSource;
+  readonly handler: StreamsHandler;
+  hasLogs: boolean;
+  asking: Promise<Refusal | null> | null;
 }
 
 /**
  * Serves the streams of one node. All handlers that `node.streams()` returns use the same instance, so that they share
- * one set of limits and one `StreamsHandler`.
+ * one set of limits. Handlers for the same logs also share one `StreamsHandler`.
  */
 export class MountedStreams {
-  readonly #host: StreamsHost;
-  readonly #handler: StreamsHandler;
+  readonly #mounts = new Map<StreamsSource['service'], Mount>();
+  /** The mount of each admitted request. `authorize` makes a new `caller` object for every request. */
+  readonly #mountOf = new WeakMap<Exchange['caller'], Mount>();
   readonly #calls: Calls;
   readonly #ticker: NodeJS.Timeout;
   readonly #closing = new AbortController();
-  #hasLogs = false;
-  #asking: Promise<Refusal | null> | null = null;
 
-  constructor(host: StreamsHost) {
+  constructor(alarms: Pick<Alarms, 'raise'>) {
     const limits = { ...HTTP_LIMITS, connections: descriptorBudget('protocol', HTTP_LIMITS.connections) };
-    this.#host = host;
-    this.#handler = new StreamsHandler(host.service);
-    const handler = { handle: (exchange: Exchange) => this.#handle(exchange), close: () => this.#handler.close() };
-    this.#calls = new Calls('mount', limits, handler, host);
+    const close = (): void => {
+      for (const { handler } of this.#mounts.values()) handler.close();
+    };
+    this.#calls = new Calls('mount', limits, { handle: (exchange) => this.#handle(exchange), close }, alarms);
     this.#ticker = setInterval(() => this.#calls.dropSlow(), limits.tickMillis).unref();
+  }
+
+  #mountFor(source: StreamsSource): Mount {
+    const { service } = source;
+    let mount = this.#mounts.get(service);
+    if (mount === undefined) {
+      mount = { source, handler: new StreamsHandler(service), hasLogs: false, asking: null };
+      this.#mounts.set(service, mount);
+    }
+    return mount;
   }
 
   /** Ends long polls and event streams, and refuses new requests. Resolves when the remaining requests are answered. */
@@ -83,7 +100,7 @@ export class MountedStreams {
    * Authorizes a request and starts to serve it. `path` is the URL's path without the handler's prefix. If a function
    * in `options` throws, this rejects, and nothing has been executed.
    */
-  async serve(incoming: Incoming, path: string, options: StreamsHandlerOptions): Promise<void> {
+  async serve(incoming: Incoming, path: string, options: StreamsHandlerOptions, source: StreamsSource): Promise<void> {
     const head = { ...incoming.head, path, headers: withOwnSource(incoming.head.headers) };
     let verdict = checkForm(head, this.#calls.limits) ?? (await authorize(head, incoming, options));
     if (!(verdict instanceof Refusal) && incoming.isBodyLost()) {
@@ -92,18 +109,20 @@ export class MountedStreams {
       this.#calls.failed(BODY_LOST.text);
       verdict = BODY_LOST;
     }
+    if (!(verdict instanceof Refusal)) this.#mountOf.set(verdict.caller, this.#mountFor(source));
     incoming.connect(this.#calls.begin(head, verdict, withOwnHeaders(incoming.responder)));
   }
 
   async #handle(exchange: Exchange): Promise<void> {
+    const mount = this.#mountOf.get(exchange.caller) as Mount;
     let refusal = this.#calls.isStopping ? STOPPED : null;
     // First make sure that the state machine has named logs. Any other machine would misread the commands of streams.
-    while (refusal === null && !this.#hasLogs) {
-      this.#asking ??= this.#askForLogs().finally(() => (this.#asking = null));
-      refusal = await this.#asking;
+    while (refusal === null && !mount.hasLogs) {
+      mount.asking ??= this.#askForLogs(mount).finally(() => (mount.asking = null));
+      refusal = await mount.asking;
       if (exchange.isAborted) return;
     }
-    if (refusal === null) return await this.#handler.handle(exchange);
+    if (refusal === null) return await mount.handler.handle(exchange);
     // A browser should reconnect when this node has stopped. But EventSource gives up after an error status, and
     // reconnects only after status 200. So answer with status 200, and send the refusal as an SSE comment line.
     if (refusal === STOPPED && exchange.method === 'GET' && exchange.header('accept') === 'text/event-stream')
@@ -113,12 +132,12 @@ export class MountedStreams {
 
   /**
    * Asks the node whether its state machine has named logs. Returns a refusal if streams cannot be served. Returns null
-   * if they can, or if the node is not ready yet; `#hasLogs` distinguishes these two cases.
+   * if they can, or if the node is not ready yet; `mount.hasLogs` distinguishes these two cases.
    */
-  async #askForLogs(): Promise<Refusal | null> {
+  async #askForLogs(mount: Mount): Promise<Refusal | null> {
     try {
-      this.#hasLogs = await this.#host.hasLogs(this.#closing.signal);
-      return this.#hasLogs ? null : NO_LOGS;
+      mount.hasLogs = await mount.source.hasLogs(this.#closing.signal);
+      return mount.hasLogs ? null : NO_LOGS;
     } catch (error) {
       if (this.#calls.isStopping) return STOPPED;
       if (!isScriptoriumError(error)) throw error;
@@ -144,7 +163,7 @@ async function authorize(
   { read, write = [] }: StreamsHandlerOptions,
 ): Promise<Admitted | Refusal> {
   const { method, path, query, headers } = head;
-  if (method === 'OPTIONS') return { caller: NOBODY, token: null, query };
+  if (method === 'OPTIONS') return { caller: { ...NOBODY }, token: null, query };
   if (mayBeForged(head)) return FORGED;
   const allows = async (access: StreamAccess, name: string): Promise<boolean> =>
     typeof access === 'function' ? (await access(name, request)) === true : access.includes(name);

@@ -46,16 +46,22 @@ const isOperatorCalling = ({ certified }: Pick<Link, 'certified'>, key: string):
 type ClientLink = Pick<Link, 'certified' | 'outboxBytes' | 'abort'>;
 
 export class ClientLimits {
-  readonly #maxLinks: number;
+  readonly #allLinks: () => number;
   readonly #links = new Set<ClientLink>();
-  readonly #maxReserved: number;
   /** The members of `#links` that use the operators' reserve, oldest first. */
   readonly #reserved = new Set<ClientLink>();
 
-  /** `maxLinks` is the server's limit on incoming links of all kinds. */
-  constructor(maxLinks: number) {
-    this.#maxLinks = maxLinks * CLIENTS_SHARE;
-    this.#maxReserved = Math.floor(maxLinks * OPERATORS_SHARE);
+  /** `allLinks` returns the server's present limit on incoming links of all kinds. */
+  constructor(allLinks: () => number) {
+    this.#allLinks = allLinks;
+  }
+
+  get #maxLinks(): number {
+    return this.#allLinks() * CLIENTS_SHARE;
+  }
+
+  get #maxReserved(): number {
+    return Math.floor(this.#allLinks() * OPERATORS_SHARE);
   }
 
   /**

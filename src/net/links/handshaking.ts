@@ -16,10 +16,13 @@ import {
   refusal,
   type Welcome,
 } from '../../wire/handshake.ts';
-import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
+import { CLOSE_GOING_AWAY, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import type { Link, LinkHandlers } from './transport/transport.ts';
 
 const HANDSHAKE_MILLIS = 5000;
+const CLOSED = 'closed before the handshake:';
+/** The beginning of the error's message if the other side has closed its port in the middle of the handshake. */
+export const CLOSED_BY_STOP = `${CLOSED} ${CLOSE_GOING_AWAY}`;
 
 /** What to do with a link after its handshake has succeeded. */
 export interface Admission {
@@ -33,6 +36,7 @@ export interface Admission {
 export interface HandshakeSide {
   readonly clock: Clock;
   readonly clusterId: string;
+  readonly shard?: number | undefined;
   readonly identity: LinkIdentity;
   /** Called when the other side has passed all handshake checks. Throw a ScriptoriumError to refuse the link anyway. */
   admit(link: Link, other: Greeted): Admission;
@@ -47,7 +51,7 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
   return new Handshake(link, side, (frame) => {
     const greeting = decodeHandshake(frame);
     if (greeting.kind !== 'hello') throw new ScriptoriumError('BAD_FRAME', 'the first frame is not a Hello');
-    const answer = answerHello(greeting, side.clusterId, side.identity);
+    const answer = answerHello(greeting, side.clusterId, side.identity, side.shard);
     try {
       if (answer.kind === 'refusal') throw new ScriptoriumError(answer.code, answer.message);
       const admission = side.admit(link, { ...greeting, protocol: answer.protocol });
@@ -65,7 +69,7 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
  * the oldest protocol version to offer.
  */
 export function dialHandshake(link: Link, side: HandshakeSide, protocolMin: number): LinkHandlers {
-  const greeting = hello(side.clusterId, side.identity, protocolMin);
+  const greeting = hello(side.clusterId, side.identity, protocolMin, side.shard);
   link.send(encodeHandshake(greeting));
   return new Handshake(link, side, (frame) => side.admit(link, acceptAnswer(greeting, decodeHandshake(frame))));
 }
@@ -104,7 +108,7 @@ class Handshake implements LinkHandlers {
 
   closed(code: number, reason: string): void {
     this.#cancelDeadline();
-    this.#reportRefused(new ScriptoriumError('HANDSHAKE_FAILED', `closed before the handshake: ${code} ${reason}`));
+    this.#reportRefused(new ScriptoriumError('HANDSHAKE_FAILED', `${CLOSED} ${code} ${reason}`));
   }
 
   #refuse(error: ScriptoriumError): void {

@@ -34,19 +34,25 @@ import { encodeMessage } from '../../wire/message.ts';
 import { entriesIn, PROTOCOL_MIN, protocolOf, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
 import { addressOf, hostAndPort, isAnyHost } from '../address.ts';
 import { ConnectionLimiter } from '../connection-limiter.ts';
-import { descriptorBudget, MIN_CONNECTIONS } from '../descriptor-budget.ts';
+import { descriptorBudget, MIN_CONNECTIONS, shardServers } from '../descriptor-budget.ts';
 import { checkHost } from '../listen.ts';
 import { LOOPBACK_ONLY, type Security } from '../security.ts';
 import { foreignClusterIn, isFailedHandshake, isOtherSecret } from '../tls/explain.ts';
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
-import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
+import { type Admission, acceptHandshake, CLOSED_BY_STOP, dialHandshake, type HandshakeSide } from './handshaking.ts';
 import { type OlderWorker, OlderWorkers } from './older-workers.ts';
 import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
 import { checkCaller, checkServer, isOutsider, LOG_READER, type PeerRole } from './permission.ts';
 import { RateLimitedLog } from './rate-limited-log.ts';
 import type { TcpStatus } from './tcp-statistics.ts';
-import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_POLICY, CLOSE_TRY_LATER } from './transport/close-codes.ts';
+import {
+  CLOSE_GOING_AWAY,
+  CLOSE_GOODBYE,
+  CLOSE_NORMAL,
+  CLOSE_POLICY,
+  CLOSE_TRY_LATER,
+} from './transport/close-codes.ts';
 import { SocketLink } from './transport/socket-link.ts';
 import type { Link, LinkHandlers, Listener, Transport } from './transport/transport.ts';
 
@@ -66,7 +72,8 @@ const DUPLICATE_MILLIS = 5 * SWEEP_MILLIS;
 export interface LinksHandlers {
   /** Called when a handshake with a peer succeeds. If an older link is replaced, `linkDown` is not called first. */
   linkUp(key: PeerKey, peer: Peer): void;
-  linkDown(key: PeerKey): void;
+  /** `hasSaidGoodbye` is true if the peer has closed the link because it was told to stop. */
+  linkDown(key: PeerKey, hasSaidGoodbye: boolean): void;
   /**
    * Called for each message from a peer. The message's batches are valid only during the call, unless
    * `LinksOptions.copyFrames` is set.
@@ -83,6 +90,8 @@ export interface LinksOptions {
   /** Who may connect. By default, only processes on this host may connect. */
   readonly security?: Security | undefined;
   readonly clusterId: string;
+  /** The shard that all these links belong to. Links for any other shard are refused. Absent for shard 0. */
+  readonly shard?: number | undefined;
   /** The identity that this server sends in handshakes. The port in its address may be 0 until the server listens. */
   readonly identity: LinkIdentity & { readonly role: PeerRole };
   readonly log: Logger;
@@ -175,7 +184,7 @@ export class Links {
   #identity: LinksOptions['identity'];
   readonly #peers = new Map<PeerKey, PeerLink>();
   readonly #wanted = new Map<string, Dialer>();
-  readonly #maxConnections: number;
+  readonly #maxConnections: () => number;
   readonly #accepted = new Set<Link>();
   readonly #limiter: ConnectionLimiter<Link>;
   readonly #clients: ClientLimits;
@@ -191,20 +200,30 @@ export class Links {
   /** A leader sends the same message to several peers, so the last encoded frame is kept and reused. */
   #lastMessage: Message | undefined;
   #lastFrame: Uint8Array = new Uint8Array(0);
+  /** The frames of the appends that wait for `uncork`, by link; null while appends are sent at once. */
+  #corked: Map<Link, Uint8Array[]> | null = null;
 
   constructor(options: LinksOptions) {
     this.#options = options;
     this.#alarms = options.alarms ?? new Alarms(options.log, options.clock);
     this.#identity = options.identity;
     // Work out how many connections the process's file descriptors allow. A native link needs two descriptors. If a
-    // scribe and a worker share a port, each gets half of the port's descriptors.
+    // scribe and a worker share a port, each gets half of the port's descriptors. The parts shrink as shards are added.
     const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
     const servers = options.transport.sharesPort === true ? 2 : 1;
     const wanted = descriptorsEach * MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE);
-    const descriptors = descriptorBudget('links', servers * wanted) / servers;
-    this.#maxConnections = Math.max(MIN_CONNECTIONS, Math.floor(descriptors / descriptorsEach));
-    const maxLinks = Math.floor(this.#maxConnections / (1 + UNAUTHENTICATED_SHARE));
-    this.#limiter = new ConnectionLimiter({ capacity: maxLinks, evict: (link) => link.abort() });
+    const budget = descriptorBudget('links', Number.POSITIVE_INFINITY);
+    this.#maxConnections = () => {
+      const descriptors = Math.min(wanted, budget / (servers + shardServers()));
+      return Math.max(MIN_CONNECTIONS, Math.floor(descriptors / descriptorsEach));
+    };
+    const maxLinks = (): number => Math.floor(this.#maxConnections() / (1 + UNAUTHENTICATED_SHARE));
+    this.#limiter = new ConnectionLimiter({
+      get capacity() {
+        return maxLinks();
+      },
+      evict: (link) => link.abort(),
+    });
     this.#clients = new ClientLimits(maxLinks);
     this.#rateLimitedLog = new RateLimitedLog(options.clock);
     this.#olderWorkers = new OlderWorkers(options.clock);
@@ -222,12 +241,15 @@ export class Links {
         'BAD_OPTION',
         `other hosts cannot reach this server at ${at.host}; specify an address to advertise`,
       );
+    const maxConnections = this.#maxConnections;
     const listener = await this.#options.transport.listen({
       host: at.host,
       port: at.port,
       maxFrameBytes: MAX_FRAME_BYTES,
       maxOutboxBytes: MAX_OUTBOX_BYTES,
-      maxConnections: this.#maxConnections,
+      get maxConnections() {
+        return maxConnections();
+      },
       accept: (link) => this.#accept(link),
       closed: (link) => {
         this.#accepted.delete(link);
@@ -263,6 +285,7 @@ export class Links {
    * peer's protocol version is too old for the message. In the last two cases the link is closed.
    */
   send(to: PeerKey, wanted: Message): boolean {
+    this.uncork(); // this message must not overtake an append
     const peer = this.#peers.get(to);
     if (peer === undefined) return false;
     const message = peer.isReader && wanted.kind === 'readReply' ? entriesIn(peer.protocol, wanted) : wanted;
@@ -292,8 +315,29 @@ export class Links {
         const peer = this.#peers.get(sends[at]!.to);
         if (peer !== undefined && this.#understands(peer, message)) links.push(peer.link);
       }
-      if (links.length > 0) SocketLink.sendToAll(links, this.#frameOf(message));
+      if (links.length === 0) continue;
+      const frame = this.#frameOf(message);
+      const corked = this.#corked;
+      if (corked === null) SocketLink.sendToAll(links, frame);
+      else for (const link of links) corked.set(link, [...(corked.get(link) ?? []), frame]);
     }
+  }
+
+  /**
+   * Collects the appends of `sendAll` until `uncork`, so that each scribe gets them together and stores them with one
+   * fsync. Call `uncork` before returning to the event loop. Appends that were collected earlier are sent first.
+   */
+  cork(): void {
+    this.uncork();
+    this.#corked = new Map();
+  }
+
+  /** Sends the appends that were collected since `cork`, if there are any. */
+  uncork(): void {
+    const corked = this.#corked;
+    if (corked === null) return;
+    this.#corked = null;
+    for (const [link, frames] of corked) SocketLink.sendTogether(link, frames);
   }
 
   /** Returns whether the peer's protocol version supports `message`. If it does not, also closes the link. */
@@ -404,10 +448,14 @@ export class Links {
     };
   }
 
-  /** Closes every link and stops listening. No handler is called afterwards. May be called more than once. */
-  async close(): Promise<void> {
+  /**
+   * Closes every link and stops listening. No handler is called afterwards. May be called more than once.
+   * @param saysGoodbye - Whether to tell the peers that this stop is planned.
+   */
+  async close(saysGoodbye = false): Promise<void> {
     this.#closed = true;
     this.#cancelSweep();
+    if (saysGoodbye) for (const peer of this.#peers.values()) peer.close(CLOSE_GOODBYE, 'stopping');
     for (const wanted of this.#wanted.values()) wanted.stop();
     this.#wanted.clear();
     for (const peer of this.#peers.values()) peer.close(CLOSE_GOING_AWAY, 'closing');
@@ -446,7 +494,8 @@ export class Links {
   #accept(link: Link): LinkHandlers {
     if (this.#closed || !this.#limiter.enter(link)) {
       if (!this.#closed) this.#reportFull();
-      link.close(CLOSE_TRY_LATER, 'too many links');
+      if (this.#closed) link.close(CLOSE_GOING_AWAY, 'closing');
+      else link.close(CLOSE_TRY_LATER, 'too many links');
       return { message: () => undefined, closed: () => undefined };
     }
     this.#accepted.add(link);
@@ -482,6 +531,7 @@ export class Links {
     let peer: PeerLink | undefined;
     const giveUp = this.#options.transport.dial({
       address: wanted.address,
+      shard: this.#options.shard,
       maxFrameBytes: MAX_FRAME_BYTES,
       maxOutboxBytes: MAX_OUTBOX_BYTES,
       failed: (reason, isRefused) => {
@@ -511,6 +561,7 @@ export class Links {
     return {
       clock: this.#options.clock,
       clusterId: this.#options.clusterId,
+      shard: this.#options.shard,
       identity: this.#identity,
       refused: (error) => this.#refused(remote, error, wanted),
     };
@@ -528,7 +579,10 @@ export class Links {
     const fields = { remote, code: error.code, reason: error.message };
     // Do not warn if an incoming connection closes before the handshake. Cancelled clients and port checks do that too.
     const hasLeft = wanted === undefined && error.code === 'HANDSHAKE_FAILED' && !isFailedHandshake(why);
-    if (hasLeft) this.#options.log.debug(fields, 'handshake failed');
+    // Nor is it a fault if the other side stops just as it is dialled.
+    const hasStopped = error.message.startsWith(CLOSED_BY_STOP);
+    // The servers of a new shard start at different moments, so they dial each other before all of them serve it.
+    if (hasLeft || hasStopped || error.code === 'WRONG_SHARD') this.#options.log.debug(fields, 'handshake failed');
     else if (shouldReport) this.#options.log.warn(fields, 'handshake failed');
   }
 
@@ -650,7 +704,7 @@ export class Links {
     if (!wasCurrent) return;
     if (peer.peer.role === 'worker') this.#olderWorkers.left(peer.peer.identity);
     for (const wanted of this.#wanted.values()) wanted.peerGone(peer.key);
-    this.#options.handlers.linkDown(peer.key);
+    this.#options.handlers.linkDown(peer.key, code === CLOSE_GOODBYE);
   }
 
   /**

@@ -2,6 +2,11 @@
  * Remembers the workers that speak only an older protocol version, so that the cluster does not turn on a feature that
  * they would not understand. A worker is remembered for a while after it disconnects, because it may be restarting with
  * the same old version. The configuration lists only scribes, so there is no other record of such a worker.
+ *
+ * Forgetting a worker, after that time or in a restart of this server, endangers no data. A worker persists nothing.
+ * If it comes back after the feature was turned on, its links are refused with WRONG_PROTOCOL, so it can neither read
+ * the log nor lead. The cluster only lacks that worker until it is upgraded. A worker that shares a node with a scribe
+ * is never overlooked, because every member scribe must answer with the new version (status/protocols.ts).
  */
 import type { Clock } from '../../base/clock.ts';
 import type { WorkerIdentity } from '../../core/types.ts';

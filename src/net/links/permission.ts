@@ -63,6 +63,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   beginBlob: OPERATORS,
   writeBlob: OPERATORS,
   completeBlob: OPERATORS,
+  pinChunks: OPERATORS,
   markObjectVerified: OPERATORS,
   discardObject: OPERATORS,
   awaitDataBlob: OPERATORS,

@@ -34,7 +34,12 @@ export async function askToJoin(leader: string, access: Access, request: JoinReq
   const hasFlags = [isMember, isDispensable, sharesHistory, isListed ?? false].every(
     (flag) => typeof flag === 'boolean',
   );
-  if (hasFlags && typeof why === 'string' && [term, commitIndex].every(Number.isSafeInteger))
+  if (
+    hasFlags &&
+    typeof why === 'string' &&
+    typeof (answer.shardLag ?? '') === 'string' &&
+    [term, commitIndex].every(Number.isSafeInteger)
+  )
     return answer as JoinAnswer;
   throw new ScriptoriumError('BAD_FRAME', `${leader} gave no valid answer to askToJoin`, { outcome: 'unknown' });
 }

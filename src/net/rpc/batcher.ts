@@ -54,6 +54,11 @@ export class Batcher<Batch extends object> {
     return this.#batch;
   }
 
+  /** True if `batchFor` would return `batch` for such an item, because the batch is still open and has room. */
+  takes(batch: Batch, bytes: number, options: ProposeOptions): boolean {
+    return this.#batch === batch && this.#fits(bytes, options);
+  }
+
   /** Sends the open batch now, if there is one. */
   flush(): void {
     const batch = this.#batch;

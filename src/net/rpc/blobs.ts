@@ -91,6 +91,9 @@ class Upload {
  * the scribes that failed.
  *
  * @param describe - Returns the metadata of a snapshot or a bundle. It is called after the last piece.
+ * @param failed - Is called before the promise resolves, for each scribe that will not get the blob from this upload.
+ * @param sent - Is called for each piece once no scribe's upload needs its memory any more. For a slow scribe, that may
+ * be after the promise has settled.
  */
 export async function writeBlob(
   links: readonly BlobHolder[],
@@ -98,6 +101,8 @@ export async function writeBlob(
   blob: NewBlob,
   pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   describe: () => Descriptor | null = () => null,
+  failed: (link: BlobHolder) => void = () => {},
+  sent: (piece: Uint8Array) => void = () => {},
 ): Promise<readonly BlobHolder[]> {
   let wake = (): void => {};
   const upload = ++uploads;
@@ -113,7 +118,8 @@ export async function writeBlob(
   for (const target of all) void target.send({ kind: 'beginBlob', upload, blob });
   let block = 0;
   for await (const piece of pieces) {
-    for (const target of all) void target.send({ kind: 'writeBlob', upload, block, piece });
+    const sends = all.map((target) => target.send({ kind: 'writeBlob', upload, block, piece }));
+    void Promise.all(sends).then(() => sent(piece));
     block += blocksIn(pieceIn(piece).data.length);
     while (going().filter(({ behind }) => behind < PIECES_TO_WRITE).length < quorum) {
       if (going().length < quorum) throw tooFew();
@@ -126,6 +132,7 @@ export async function writeBlob(
     return target.error === null ? target.link : Promise.reject(target.error);
   });
   if (answers.length < quorum) throw tooFew();
+  for (const { link, error } of all) if (error !== null) failed(link);
   return answers;
 }
 

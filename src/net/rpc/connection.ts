@@ -31,6 +31,7 @@ import { withCodeStatusNames } from '../../wire/status-names.ts';
 import { hostAndPort, namesWorker, workerAt } from '../address.ts';
 import { checkServer } from '../links/permission.ts';
 import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';
+import { holdMessage } from '../links/transport/large-messages.ts';
 import { keptFrame, type Link, type LinkHandlers, type Transport } from '../links/transport/transport.ts';
 import type { Access } from '../security.ts';
 
@@ -57,13 +58,7 @@ export const DEFAULT_RESPONSE_TIMEOUT_MILLIS = 400;
 
 export type Answer = Exclude<ClientReply, Failure>;
 
-const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'BAD_CERTIFICATE', 'WRONG_CLUSTER', 'WRONG_PROTOCOL'];
-
-/** Whether `error` means that a server is running but refuses this caller. Retrying will not help then. */
-export const isRefusal = (error: unknown): error is ScriptoriumError =>
-  isScriptoriumError(error) && REFUSALS.includes(error.code);
-
-export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> {
+export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'shard' | 'keepTo' | 'readsDataBlobs'> {
   readonly transport: Transport;
   readonly address: string;
   /** True to reach the worker at `address`, even if a scribe shares its port. */
@@ -79,6 +74,7 @@ export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> 
 }
 
 interface Waiting {
+  readonly isPooled: boolean;
   resolve(reply: ClientReply): void;
   reject(error: ScriptoriumError): void;
 }
@@ -123,7 +119,7 @@ export class Connection {
   /** Connects to a server. Rejects with UNREACHABLE or the server's refusal. Aborting `signal` ends the attempt. */
   static open(options: ConnectionOptions, signal: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
-      const greeting = hello(options.clusterId, options.identity);
+      const greeting = hello(options.clusterId, options.identity, undefined, options.shard);
       const failure = (code: ErrorCode, why: string) =>
         new ScriptoriumError(code, `${hostAndPort(options.address)}: ${why}`);
       const giveUp = (): void => {
@@ -132,8 +128,10 @@ export class Connection {
       };
       const stop = options.transport.dial({
         address: options.wantsWorker === true ? workerAt(options.address) : options.address,
+        shard: options.shard,
         maxFrameBytes: MAX_FRAME_BYTES,
         maxOutboxBytes: MAX_OUTBOX_BYTES,
+        wantsNativePeer: options.readsDataBlobs === true,
         opened: (link): LinkHandlers => {
           let connection: Connection | null = null;
           const greetedAt = systemClock.now();
@@ -180,8 +178,10 @@ export class Connection {
    * Sends the frames that `encode` returns for a new request number. Resolves with the reply, which may be a failure.
    * Rejects with CONNECTION_LOST if the link ends before the reply. Rejects with UNREACHABLE, OVERLOADED, or
    * WRONG_PROTOCOL (the server is too old) if the request could not be sent.
+   * @param isPooled - If true, the piece of a blob in the reply is not copied out of pooled memory. The caller should
+   * pass the piece to `releaseMessage` when it is done.
    */
-  request(encode: (request: number) => Uint8Array | readonly Uint8Array[]): Promise<ClientReply> {
+  request(encode: (request: number) => Uint8Array | readonly Uint8Array[], isPooled = false): Promise<ClientReply> {
     if (this.#closed !== null) return Promise.reject(new ScriptoriumError('UNREACHABLE', this.#closed.message));
     const request = this.#nextRequest++;
     const encoded = encode(request);
@@ -193,7 +193,7 @@ export class Connection {
       return Promise.reject(new ScriptoriumError('OVERLOADED', queued));
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.set(request, { resolve, reject });
+      this.#waiting.set(request, { isPooled, resolve, reject });
       this.#sweepLater();
       // `send` returns false if the link is closing. The server then never gets the whole request, so a retry is safe.
       if (!frames.every((frame) => this.#link.send(frame)) && this.#waiting.delete(request)) {
@@ -204,10 +204,14 @@ export class Connection {
 
   /**
    * Sends a request, and rejects if the reply reports a failure. Closes the link if no reply arrives within
-   * `timeoutMillis`.
+   * `timeoutMillis`. See `request` for `isPooled`. By default, only the reply to a read token may be in pooled memory.
    */
-  async call(call: ClientCall, timeoutMillis?: number): Promise<Answer> {
-    const replied = this.request((request) => encodeRequest(Object.assign({}, call, { request })));
+  async call(
+    call: ClientCall,
+    timeoutMillis?: number,
+    isPooled = call.kind === 'readRanges' || call.kind === 'passReadToken',
+  ): Promise<Answer> {
+    const replied = this.request((request) => encodeRequest(Object.assign({}, call, { request })), isPooled);
     const cancel =
       timeoutMillis === undefined ? null : setStallAwareTimeout(systemClock, timeoutMillis, () => this.close());
     const reply = await replied.finally(cancel);
@@ -275,6 +279,13 @@ export class Connection {
     return whyTooNew(this.protocol, decodeRequest(frame));
   }
 
+  /** Returns a reply's frame in memory that stays valid after the link's `message` call. */
+  #kept(frame: Uint8Array): Uint8Array {
+    const isPiece = peekFrameType(frame) === FRAME_TYPES.blobPiece;
+    const isPooled = isPiece && this.#waiting.get(decodeReply(frame).request)?.isPooled === true;
+    return isPooled && holdMessage(frame) ? frame : keptFrame(this.#link, frame);
+  }
+
   #receive(frame: Uint8Array): void {
     this.#silentSweeps = 0;
     this.#received = this.#link.received;
@@ -283,7 +294,7 @@ export class Connection {
       this.#listening.clear();
     }
     if (livenessOf(frame) !== undefined) return;
-    const reply = withCodeStatusNames(decodeReply(keptFrame(this.#link, frame)));
+    const reply = withCodeStatusNames(decodeReply(this.#kept(frame)));
     const tooNew = whyTooNew(this.protocol, reply);
     if (tooNew !== null) throw tooNew;
     if (reply.kind === 'workers') {

@@ -4,11 +4,11 @@
  * which data blobs, so that a membership change does not remove the last copies.
  */
 
-import { idleClock, pause, systemClock } from '../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { pause, systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import type { DataBlobRange, EntryId } from '../../core/types.ts';
 import { BLOB_BLOCK_BYTES, encodePieces, MAX_PIECE_BLOCKS, sizeOf } from '../../wire/blob.ts';
-import type { BlobCall, ListedDataBlob } from '../../wire/blob-protocol.ts';
+import type { ListedDataBlob } from '../../wire/blob-protocol.ts';
 import {
   blocksTouchedBy,
   type DataBlobCatalog,
@@ -17,7 +17,6 @@ import {
   NO_CATALOG,
   rangesIn,
 } from '../../wire/data-blob.ts';
-import { MAX_PLAN_BYTES, walkPlan } from '../../wire/data-blob-plan.ts';
 import { blocksOf, READ_TOKEN } from '../../wire/read-token.ts';
 import type { Access } from '../security.ts';
 import { Batcher } from './batcher.ts';
@@ -35,18 +34,6 @@ export interface DataBlobStore {
    * space that they reserve for compaction.
    */
   write(id: number, bytes: readonly Uint8Array[], isCompacted?: boolean): Promise<void>;
-  /**
-   * Like `write`, but does not send the bytes. It appends a plan to the log instead, which tells each scribe how to
-   * copy the bytes from the log and the data blobs that the scribe already has. Only the leader can do this. `plans`
-   * are outputs of `DataBlobPlan`. They are concatenated into one plan, which must not exceed MAX_PLAN_BYTES.
-   *
-   * Besides the errors of `write`, rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the bytes
-   * to copy, for example because they have dropped that part of the log. So keep the bytes in memory until this call
-   * resolves. If the call rejects, `write` the bytes under another id.
-   *
-   * A plan that copies from data blobs and not from the log counts as compaction, as with `isCompacted` in `write`.
-   */
-  assemble(id: number, plans: readonly Uint8Array[]): Promise<void>;
   /**
    * Resolves with the number of bytes of new data blobs for which a quorum of scribes has room, without their reserve
    * for compaction. Resolves with infinity if too few scribes answer.
@@ -83,51 +70,9 @@ export interface DataBlobStore {
 /** Returns the voters' addresses, and how many of them must store a data blob. See `storageOf` in objects.ts. */
 export type DataBlobMembers = () => { readonly scribes: readonly string[]; readonly quorum: number };
 
-/** Appends the plan of a data blob to the log, and resolves with its entry when that is committed. */
-export type LogPlan = (id: number, plan: Uint8Array) => Promise<EntryId>;
-
 /** Creates a store. It opens links when they are first needed, and closes the links to scribes that have left. */
-export const openDataBlobStore = (access: Access, members: DataBlobMembers, logPlan: LogPlan): DataBlobStore =>
-  new ScribeDataBlobs(access, members, logPlan);
-
-/** Error codes of a scribe that lacks the bytes that a plan tells it to copy. It could still accept a plain `write`. */
-const NO_SOURCE: readonly string[] = ['RANGE_GONE', 'BEYOND_TAIL', 'CORRUPT'];
-/** How long `assembleOn` waits for the other scribes after a quorum has answered. Their disks might hang forever. */
-const OTHERS_MILLIS = 2000;
-
-/**
- * Waits for the scribes to build a data blob from its plan. Resolves with the scribes that have succeeded and those
- * that have failed, as `askQuorum` does.
- *
- * A slow scribe must not keep the caller from falling back to a plain `write`. So once the successes plus the failures
- * in NO_SOURCE add up to `quorum`, the remaining scribes get at most OTHERS_MILLIS.
- */
-function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
-  const answers: Peer[] = [];
-  const failed: { address: string; error: unknown }[] = [];
-  return new Promise((resolve) => {
-    let cancel = (): void => {};
-    const startTimerAtQuorum = (): void => {
-      if (answers.length + failed.length === quorum)
-        cancel = idleClock.setTimer(OTHERS_MILLIS, () => resolve({ answers, failed }));
-    };
-    const assemble = async (scribe: Peer): Promise<Peer> => {
-      await ask(scribe, call, 'noted').catch((error: unknown) => {
-        if (isScriptoriumError(error) && NO_SOURCE.includes(error.code)) {
-          failed.push({ address: scribe.address, error });
-          startTimerAtQuorum();
-        }
-        throw error;
-      });
-      answers.push(scribe);
-      startTimerAtQuorum();
-      return scribe;
-    };
-    void askQuorum(scribes, quorum, assemble)
-      .then(resolve)
-      .finally(() => cancel());
-  });
-}
+export const openDataBlobStore = (access: Access, members: DataBlobMembers): DataBlobStore =>
+  new ScribeDataBlobs(access, members);
 
 /**
  * Small reads that start in the same tick share one request. The limits are in blocks: a read counts as small if it
@@ -141,7 +86,6 @@ interface GatheredRead {
 }
 
 class ScribeDataBlobs implements DataBlobStore {
-  readonly #logPlan: LogPlan;
   readonly #members: DataBlobMembers;
   readonly #writes: Peers;
   /** Reads have links of their own, so that they do not wait behind a data blob that is being sent. */
@@ -157,11 +101,10 @@ class ScribeDataBlobs implements DataBlobStore {
     },
   });
 
-  constructor(access: Access, members: DataBlobMembers, logPlan: LogPlan) {
-    this.#logPlan = logPlan;
+  constructor(access: Access, members: DataBlobMembers) {
     this.#members = members;
     this.#writes = new Peers(access);
-    this.#reads = new Peers(access);
+    this.#reads = new Peers({ ...access, readsDataBlobs: true });
   }
 
   async write(id: number, bytes: readonly Uint8Array[], isCompacted = false): Promise<void> {
@@ -172,21 +115,11 @@ class ScribeDataBlobs implements DataBlobStore {
     // Calls are sent in order, so this one need not be awaited. If it fails, as on a link to a scribe of the previous
     // version, the upload can still succeed without the reserve.
     for (const scribe of isCompacted ? scribes : []) scribe.call({ kind: 'useReserve', dataBlob: id }).catch(() => {});
-    this.#checkQuorum({
-      answers: await writeBlob(scribes, quorum, { kind: 'dataBlob', id, size }, encodePieces(bytes)),
-      failed: [],
-    });
-  }
-
-  async assemble(id: number, plans: readonly Uint8Array[]): Promise<void> {
-    const bytes = sizeOf(plans);
-    if (bytes > MAX_PLAN_BYTES)
-      throw new ScriptoriumError('TOO_LARGE', `a data blob's plan has ${bytes} bytes; the limit is ${MAX_PLAN_BYTES}`);
-    const plan = Buffer.concat(plans);
-    walkPlan(plan);
-    const call = { kind: 'awaitDataBlob', dataBlob: id, plan: await this.#logPlan(id, plan) } as const;
-    const { scribes, quorum } = this.#current(this.#writes);
-    this.#checkQuorum(await assembleOn(scribes, quorum, call));
+    const holders = await writeBlob(scribes, quorum, { kind: 'dataBlob', id, size }, encodePieces(bytes));
+    // Scribes that were removed during the write do not count.
+    const now = this.#current(this.#writes);
+    if (now.scribes.filter((scribe) => holders.includes(scribe)).length < now.quorum)
+      throw failure(`it takes ${now.quorum} of ${now.scribes.length} scribes to store a data blob`, [], 'not-executed');
   }
 
   async spaceBytes(): Promise<number> {
@@ -194,17 +127,6 @@ class ScribeDataBlobs implements DataBlobStore {
     const call = { kind: 'askSpace', bytes: 0 } as const;
     const { answers } = await askQuorum(scribes, quorum, (scribe) => ask(scribe, call, 'space'));
     return answers.map(({ bytes }) => bytes).sort((one, other) => other - one)[quorum - 1] ?? Number.POSITIVE_INFINITY;
-  }
-
-  /** Throws unless a quorum of the current members has the data blob. Scribes removed during the write do not count. */
-  #checkQuorum({ answers, failed }: Gathered<BlobHolder>): void {
-    const now = this.#current(this.#writes);
-    if (now.scribes.filter((scribe) => answers.includes(scribe)).length < now.quorum)
-      throw failure(
-        `it takes ${now.quorum} of ${now.scribes.length} scribes to store a data blob`,
-        failed,
-        'not-executed',
-      );
   }
 
   async read(id: number, offset: number, length: number): Promise<Uint8Array> {

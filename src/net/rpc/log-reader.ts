@@ -11,6 +11,7 @@ import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import type { Message, PeerKey, Read, ReadReply } from '../../core/messages.ts';
+import { isMember } from '../../core/quorum.ts';
 import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
 import { callerKey } from '../links/client-limits.ts';
 import { Links } from '../links/links.ts';
@@ -19,6 +20,7 @@ import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import type { Access } from '../security.ts';
 import type { ScribeStatus } from '../status/status.ts';
+import { answersForAbsence } from './objects.ts';
 import { Peers, type StatusWatch } from './peers.ts';
 
 /** The pause before asking again when a scribe is temporarily unable to read. */
@@ -32,7 +34,8 @@ const RETRY_MILLIS = 100;
 const GIVE_UP_MILLIS = 15_000;
 /**
  * If all scribes that answer have dropped the next entry, a silent scribe may still have it. The reader waits this long
- * for the silent scribes.
+ * for the silent scribes, provided that they are too few to be a commit quorum (see `whyAbsenceIsUnproven`). It must not
+ * wait for them without limit: one dead scribe would then stop the archive and every feed that has fallen behind.
  */
 const GONE_MILLIS = 2000;
 /** The bytes that one request asks for. On a busy scribe every request has to queue, so few large ones are faster. */
@@ -138,6 +141,23 @@ export async function* readClusterLog(
 const storedThrough = ({ commitIndex, durableIndex }: ScribeStatus): Index => Math.min(commitIndex, durableIndex);
 
 /**
+ * Returns an UNREACHABLE error if too few scribes have answered to conclude that entries are gone; otherwise null.
+ * A scribe that has joined from a snapshot lacks entries that all others still keep. So the answers must include a
+ * scribe of every commit quorum.
+ */
+export function whyAbsenceIsUnproven({ answers, addresses, silence }: StatusWatch): ScriptoriumError | null {
+  const [configuration] = answers
+    .map(({ status }) => status.configuration)
+    .sort((one, other) => other.index - one.index);
+  if (configuration === undefined) return silence;
+  const members = answers.filter(({ status }) => isMember(configuration, status.storageUuid));
+  if (members.length >= answersForAbsence(configuration)) return null;
+  const silent = addresses.filter((address) => !answers.some((answer) => answer.address === address));
+  const message = `the scribes that answer lack the wanted entries, but those at ${silent.join(', ')} may have them; start those scribes, then try again`;
+  return new ScriptoriumError('UNREACHABLE', message);
+}
+
+/**
  * Returns the committed batch that contains the entry `index`, for a caller that does not know the entry's term.
  * Returns null if the batch is unavailable: every scribe that has committed the entry has dropped it or cannot read it.
  * Rejects with UNREACHABLE, or with the reason of `signal`.
@@ -163,7 +183,7 @@ export async function readBatchAt(
         if (reply?.batches[0] !== undefined) return reply.batches[0];
         if (status.logStart.index >= index || reply?.outcome === 'unknown') lacking++;
       }
-      if (lacking > 0 && lacking === holders.length) return null;
+      if (lacking > 0 && lacking === holders.length && whyAbsenceIsUnproven(scribes) === null) return null;
     }
     throw new ScriptoriumError('UNREACHABLE', `no scribe delivers entry ${index}`);
   } finally {
@@ -269,9 +289,11 @@ class ClusterReader {
     const { index } = this.#prev;
     const waitedMillis = systemClock.now() - this.#waitsSince;
     const isDropped = answers.some(({ status }) => status.logStart.index > index) && this.#holders().length === 0;
-    if (isDropped && (isComplete || waitedMillis > GONE_MILLIS))
+    const doubt = isDropped && !isComplete ? whyAbsenceIsUnproven(this.#scribes) : null;
+    if (isDropped && doubt === null && (isComplete || waitedMillis > GONE_MILLIS))
       throw new ScriptoriumError('RANGE_GONE', `the scribes have dropped the entries after entry ${index}`);
     if (end === Number.POSITIVE_INFINITY || waitedMillis < GIVE_UP_MILLIS) return;
+    if (doubt !== null) throw doubt;
     throw answers.length === 0 ? this.#scribes.silence : ([...this.#left.values()].at(-1) ?? this.#scribes.silence);
   }
 
@@ -402,7 +424,7 @@ class ReadLink {
 
   private constructor(
     transport: Transport,
-    { clusterId, security, address, isThrottled = () => false, withBulk = false }: LogReaderOptions,
+    { clusterId, shard, security, address, isThrottled = () => false, withBulk = false }: LogReaderOptions,
   ) {
     this.#isThrottled = isThrottled;
     this.#form = withBulk ? {} : { takesStubs: true };
@@ -410,6 +432,7 @@ class ReadLink {
     this.#links = new Links({
       transport,
       clusterId,
+      shard,
       // A worker's handshake must contain an address. This reader accepts no connections, so it sends a dummy.
       identity: { role: 'worker', id: LOG_READER, key: callerKey(security), address: '127.0.0.1:0' },
       log: silentLogger,

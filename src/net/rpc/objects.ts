@@ -59,33 +59,38 @@ export function writeObject(
   meta: Uint8Array | ((totals: Totals) => Uint8Array),
   signal?: AbortSignal,
 ): Promise<ObjectId> {
-  return withPeers(access, scribes, signal, async (links) => {
-    const sums = new BlockSums();
-    let descriptor!: Descriptor;
-    await writeBlob(links, quorum, { kind }, encodeObject(blocks, sums), () => {
-      const { totals } = sums;
-      descriptor = { kind, ...totals, meta: typeof meta === 'function' ? meta(totals) : meta };
-      if (descriptor.meta.length <= MAX_META_BYTES) return descriptor;
-      throw tooLarge("the object's metadata", descriptor.meta.length, MAX_META_BYTES);
-    });
-    return idOf(descriptor);
-  });
+  return withPeers(access, scribes, signal, (links) => writeObjectTo(links, quorum, kind, blocks, meta));
 }
 
-/**
- * Yields the blocks of an object in order. The last block is yielded only if the whole object matches its hash. Throws
- * RANGE_GONE if no scribe has the object, CORRUPT if no copy is intact, or a scribe's error.
- */
-export async function* readObject(
+/** Like `writeObject`, over links that the caller has opened. */
+export async function writeObjectTo(
+  links: readonly BlobHolder[],
+  quorum: number,
+  kind: ObjectKind,
+  blocks: Blocks,
+  meta: Uint8Array | ((totals: Totals) => Uint8Array),
+): Promise<ObjectId> {
+  const sums = new BlockSums();
+  let descriptor!: Descriptor;
+  await writeBlob(links, quorum, { kind }, encodeObject(blocks, sums), () => {
+    const { totals } = sums;
+    descriptor = { kind, ...totals, meta: typeof meta === 'function' ? meta(totals) : meta };
+    if (descriptor.meta.length <= MAX_META_BYTES) return descriptor;
+    throw tooLarge("the object's metadata", descriptor.meta.length, MAX_META_BYTES);
+  });
+  return idOf(descriptor);
+}
+
+/** Like `withPeers`, for a stream. The links stay open until the stream ends, or its consumer stops. */
+export async function* streamFrom<T>(
   access: Access,
   scribes: readonly string[],
-  id: ObjectId,
-  signal?: AbortSignal,
-): AsyncGenerator<Uint8Array, void> {
+  signal: AbortSignal | undefined,
+  read: (links: readonly BlobHolder[]) => AsyncIterable<T>,
+): AsyncGenerator<T, void> {
   const peers = new Peers(access, signal);
   try {
-    const links = peers.at(scribes);
-    yield* blocksOf(links, id, await describeObject(links, id));
+    yield* read(peers.at(scribes));
   } catch (error) {
     signal?.throwIfAborted();
     throw error;
@@ -109,16 +114,21 @@ export function loadObject(
     const descriptor = await describeObject(links, id);
     const { meta, bytes } = descriptor;
     if (bytes > maxBytes) throw tooLarge('the object', bytes, maxBytes);
-    for (let untried = links.length; ; untried--) {
-      const blocks: Uint8Array[] = [];
-      try {
-        for await (const block of blocksOf(links, id, descriptor)) blocks.push(block);
-        return { meta, bytes: Buffer.concat(blocks) };
-      } catch (error) {
-        if (untried === 0 || !(error instanceof WrongHash)) throw error;
-      }
-    }
+    return { meta, bytes: await loadContent(links, id, descriptor) };
   });
+}
+
+/** Reads a blob into memory, and tries each copy until one matches the hash. Rejects as `piecesOfObject` throws. */
+export async function loadContent(sources: readonly BlobSource[], id: ObjectId, totals: Totals): Promise<Uint8Array> {
+  for (let untried = sources.length; ; untried--) {
+    const blocks: Uint8Array[] = [];
+    try {
+      for await (const block of blocksOf(sources, id, totals)) blocks.push(block);
+      return Buffer.concat(blocks);
+    } catch (error) {
+      if (untried === 0 || !(error instanceof WrongHash)) throw error;
+    }
+  }
 }
 
 /**

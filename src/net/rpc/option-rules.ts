@@ -3,12 +3,13 @@
  * checked, and not later when it is sent to a server.
  */
 
-import { matching, type Rule, rule } from '../../base/options.ts';
+import { integer, matching, type Rule, rule } from '../../base/options.ts';
 import { ADDRESS_PATTERN, HEX_128, ID_PATTERN, SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
 import { LOG_READER } from '../links/permission.ts';
 
 export const ADDRESS = matching('host:port', ADDRESS_PATTERN);
 export const CLUSTER_ID = matching('a cluster id of 32 lower-case hex digits', HEX_128);
+export const SHARD = integer(0, 2 ** 32 - 1);
 
 export const ZONE = matching(`a name that matches ${ID_PATTERN.source}`, ID_PATTERN);
 

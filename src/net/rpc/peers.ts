@@ -21,7 +21,8 @@ import type { ClientAnswer, ClientCall } from '../../wire/client-protocol.ts';
 import { MAX_BLOCK_REQUESTS } from '../../wire/snapshot.ts';
 import type { Access } from '../security.ts';
 import type { WorkerStatus } from '../status/status.ts';
-import { type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS, isRefusal } from './connection.ts';
+import { type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from './connection.ts';
+import { isRefusal } from './server-refusal.ts';
 import {
   type Asked,
   askedAt,
@@ -74,6 +75,8 @@ const IDLE_MILLIS = 15_000;
 export interface Callee<Call = ClientCall> {
   readonly address: string;
   call(call: Call): Promise<ClientAnswer>;
+  /** Like `call`, but the piece of a blob in the answer may lie in pooled memory (see `Connection.request`). */
+  callPooled?(call: Call): Promise<ClientAnswer>;
   /** Whether the callee is known to be in the caller's zone. */
   isNear?(): boolean;
   /**
@@ -123,6 +126,10 @@ export class Peer implements Callee {
   /** Makes a call. Calls are sent in order, and never retried. Rejects with the server's error or the link's error. */
   async call(call: ClientCall): Promise<ClientAnswer> {
     return await (await this.#link()).call(call, TIMEOUT_MILLIS);
+  }
+
+  async callPooled(call: ClientCall): Promise<ClientAnswer> {
+    return await (await this.#link()).call(call, TIMEOUT_MILLIS, true);
   }
 
   status(): Promise<Asked> {
@@ -602,6 +609,7 @@ const isPreferred = (source: Source): boolean =>
  * @param what - Names the data in the error.
  * @param atOnce - How many sources are tried concurrently from the start.
  * @param minWaitMillis - The shortest wait for an answer before one more source is tried.
+ * @param favourite - A source that comes right after those in the caller's zone, unless it is slow or very busy.
  */
 export function askAny<Holder extends Source, T>(
   sources: readonly Holder[],
@@ -609,11 +617,14 @@ export function askAny<Holder extends Source, T>(
   atOnce: number,
   act: (holder: Holder) => Promise<T>,
   minWaitMillis = MIN_WAIT_MILLIS,
+  favourite?: Holder,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const untried = new Set(sources);
     const failed: Failed[] = [];
     let cancel = (): void => {};
+    const isFavoured = (source: Holder): boolean =>
+      source === favourite && latencyOf(source).latencyMillis <= FAST_MILLIS && !latencyOf(source).isBusy;
     const askNext = (): void => {
       cancel();
       if (failed.length === sources.length) reject(failure(`no scribe could deliver ${what}`, failed, 'not-executed'));
@@ -621,7 +632,7 @@ export function askAny<Holder extends Source, T>(
       const able = [...untried]
         .filter((candidate) => !latencyOf(candidate).isBusy || !isUnderWay)
         .sort((one, other) => latencyOf(one).expectedMillis - latencyOf(other).expectedMillis);
-      const source = able.find(isPreferred) ?? able[0];
+      const source = able.find(isPreferred) ?? able.find(isFavoured) ?? able[0];
       if (source !== undefined) start(source);
       if (untried.size === 0) return;
       const fastest = Math.min(...sources.map((candidate) => latencyOf(candidate).millis));

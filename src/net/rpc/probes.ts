@@ -24,6 +24,8 @@ export interface Usage extends ProcessTimes {
   readonly stages: WorkerStatus['stages'];
   /** The number of bytes that a scribe has written to its disk, and the number of syncs. Absent for a worker. */
   readonly written?: ScribeStatus['written'];
+  /** The number of segment files that a scribe has ready for later use. Absent for a worker. */
+  readonly freeSegments?: number;
   /** How long a worker has delayed writes so that a snapshot or a scribe could keep up. Absent for a scribe. */
   readonly throttledMillis?: number;
   /** Whether some worker is replaying the log in order to take a snapshot that is due. Absent for a scribe. */

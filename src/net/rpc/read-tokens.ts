@@ -106,12 +106,15 @@ const REDIAL_MILLIS = 10_000;
  */
 const IDLE_MILLIS = 15_000;
 
+/** Two ranges count as near each other if their starts are at most this far apart. */
+const NEAR_BYTES = 1024 * 1024;
+
 /** Reads from scribes with read tokens, in a client. */
 export class TokenReader {
   readonly #peers: Peers;
   readonly #window = new ReadWindow();
-  /** The scribe of each pending request. A scribe with several pending requests is listed several times. */
-  readonly #asked: Peer[] = [];
+  /** The pending requests, oldest first. */
+  readonly #asked: { readonly scribe: Peer; readonly ranges: readonly DataBlobRange[] }[] = [];
   readonly #dialledAt = new WeakMap<Peer, number>();
   #firstLink = Promise.resolve();
   /** True if the last read has found no link to any scribe. */
@@ -121,7 +124,7 @@ export class TokenReader {
   #cancelIdle: (() => void) | null = null;
 
   constructor(access: Access) {
-    this.#peers = new Peers(access);
+    this.#peers = new Peers({ ...access, readsDataBlobs: true });
   }
 
   /** Reads the token's ranges from any of its scribes, as `redeem` does. Stops asking once `isWanted` returns false. */
@@ -129,15 +132,23 @@ export class TokenReader {
     const peers = this.#peers.at([...new Set(readToken.scribes.map(({ address }) => address))]);
     const readFrom = async (scribe: Peer): Promise<Uint8Array> => {
       if (!isWanted()) throw new ScriptoriumError('CLOSED', 'the read of these ranges was cancelled');
-      this.#asked.push(scribe);
-      return await redeem(readToken, scribe).finally(() => this.#asked.splice(this.#asked.indexOf(scribe), 1));
+      const request = { scribe, ranges: readToken.ranges };
+      this.#asked.push(request);
+      return await redeem(readToken, scribe).finally(() => this.#asked.splice(this.#asked.indexOf(request), 1));
     };
     this.#reading++;
     this.#closeWhenIdle();
     try {
       await this.#reach(peers);
       return await this.#window.run(blocksOf(readToken.ranges), () =>
-        askAny(peers.filter(isOpen), 'the ranges of a read token', 1, readFrom, SECOND_SCRIBE_MILLIS),
+        askAny(
+          peers.filter(isOpen),
+          'the ranges of a read token',
+          1,
+          readFrom,
+          SECOND_SCRIBE_MILLIS,
+          this.#sharerOf(readToken.ranges),
+        ),
       );
     } finally {
       this.#reading--;
@@ -150,12 +161,25 @@ export class TokenReader {
    * so that the late replies do not use up the bandwidth.
    */
   abort(): void {
-    for (const scribe of this.#asked) scribe.abort();
+    for (const { scribe } of this.#asked) scribe.abort();
   }
 
   close(): void {
     this.#cancelIdle?.();
     this.#peers.close();
+  }
+
+  /**
+   * Returns the scribe that is already being asked for bytes near the first of these ranges. Readers of logs that were
+   * written at the same time ask for neighbouring ranges, and a scribe reads neighbours from its disk together. Returns
+   * undefined if the ranges make a long read by themselves, because such reads are better spread over all scribes.
+   */
+  #sharerOf(ranges: readonly DataBlobRange[]): Peer | undefined {
+    const { dataBlob, offset } = ranges[0]!;
+    const isNear = (other: DataBlobRange): boolean =>
+      other.dataBlob === dataBlob && Math.abs(other.offset - offset) <= NEAR_BYTES;
+    if (ranges.filter(isNear).reduce((sum, { length }) => sum + length, 0) >= NEAR_BYTES / 4) return undefined;
+    return this.#asked.findLast((request) => request.ranges.some(isNear))?.scribe;
   }
 
   /** Dials the scribes that have no link and were not dialled recently. Throws UNREACHABLE if no link is open. */

@@ -3,24 +3,37 @@
  *
  * A worker first stores a snapshot, then checks that it restores the state, and then marks it as verified. Only after
  * that do the scribes list the snapshot, copy it to each other, and drop the log that it replaces.
+ *
+ * `storeSnapshot` stores a snapshot as one blob. snapshot-writer.ts stores only what has changed since the previous
+ * snapshot, as chunks. All other functions here work for both kinds.
  */
 import { systemClock } from '../../base/clock.ts';
 import type { Blocks } from '../../wire/checked-blocks.ts';
-import { idOfSnapshot, type ObjectId, type Retention, type Totals } from '../../wire/objects.ts';
-import { MANIFEST, type Snapshot } from '../../wire/snapshot.ts';
+import { joinChunks } from '../../wire/chunked-snapshot.ts';
+import { idOfSnapshot, type ObjectId, type Retention, type Totals, totalsOf } from '../../wire/objects.ts';
+import { type Chunk, MANIFEST, type Snapshot } from '../../wire/snapshot.ts';
 import type { Access } from '../security.ts';
+import type { BlobHolder } from './blobs.ts';
+import { chunksOn, loadIndex } from './chunks.ts';
 import type { Connection } from './connection.ts';
-import { readObject, searchObjects, storageOf, writeObject } from './objects.ts';
+import { blocksOf, describeObject, searchObjects, storageOf, streamFrom, writeObjectTo } from './objects.ts';
 import { ask, askQuorum, failure, withPeers } from './peers.ts';
 
-/** A snapshot's manifest without its size and hash, which are known only after the last block. */
-export type Described = Omit<Snapshot, keyof Totals>;
+/** A snapshot's manifest without what is known only after the last block: its size, its hash and its chunks. */
+export type Described = Omit<Snapshot, keyof Totals | 'chunked'>;
+
+/** Completes a manifest. `described` may be the manifest of another snapshot, whose chunks must not be taken over. */
+export const manifestFor = (
+  { id, timestampMillis, configuration, machine, code }: Described,
+  totals: Totals,
+): Snapshot => ({ id, timestampMillis, configuration, machine, code, ...totals });
 
 /**
- * Stores a snapshot, and resolves with its manifest when a quorum has it. `check` is called after the last block, and
- * may throw to abandon the snapshot. Rejects with TOO_LARGE or the scribes' errors, such as NO_SPACE or UNREACHABLE.
+ * Stores a snapshot as one blob, and resolves with its manifest when a quorum has it. `check` is called after the last
+ * block, and may throw to abandon the snapshot. Rejects with TOO_LARGE or the scribes' errors, such as NO_SPACE or
+ * UNREACHABLE.
  */
-export async function storeSnapshot(
+export function storeSnapshot(
   access: Access,
   scribes: readonly string[],
   quorum: number,
@@ -29,13 +42,25 @@ export async function storeSnapshot(
   check: () => void = () => {},
   signal?: AbortSignal,
 ): Promise<Snapshot> {
-  let snapshot!: Snapshot;
-  const manifest = (totals: Totals): Uint8Array => {
+  const describe = (): Described => {
     check();
-    snapshot = { ...described, ...totals };
-    return MANIFEST.encode(snapshot);
+    return described;
   };
-  await writeObject(access, scribes, quorum, 'snapshot', blocks, manifest, signal);
+  return withPeers(access, scribes, signal, (links) => storeSnapshotOn(links, quorum, blocks, describe));
+}
+
+/** Like `storeSnapshot`, over links that the caller has opened. `describe` is called after the last block. */
+export async function storeSnapshotOn(
+  links: readonly BlobHolder[],
+  quorum: number,
+  blocks: Blocks,
+  describe: () => Described,
+): Promise<Snapshot> {
+  let snapshot!: Snapshot;
+  await writeObjectTo(links, quorum, 'snapshot', blocks, (totals) => {
+    snapshot = manifestFor(describe(), totals);
+    return MANIFEST.encode(snapshot);
+  });
   return snapshot;
 }
 
@@ -100,16 +125,22 @@ export interface ListedSnapshot {
  * answered, rejects with the errors of the other scribes, because those may still have a snapshot.
  * @param minAnswers See `searchObjects`.
  */
-export async function listSnapshots(
+export function listSnapshots(
   access: Access,
   scribes: readonly string[],
   signal?: AbortSignal,
   minAnswers?: number,
 ): Promise<readonly ListedSnapshot[]> {
+  return withPeers(access, scribes, signal, (links) => listSnapshotsOn(links, minAnswers));
+}
+
+/** Like `listSnapshots`, over links that the caller has opened. */
+export async function listSnapshotsOn(
+  links: readonly BlobHolder[],
+  minAnswers?: number,
+): Promise<readonly ListedSnapshot[]> {
   const found = new Map<ObjectId, ListedSnapshot>();
-  const listings = await withPeers(access, scribes, signal, (links) =>
-    searchObjects(links, ({ verified }) => verified !== null, minAnswers),
-  );
+  const listings = await searchObjects(links, ({ verified }) => verified !== null, minAnswers);
   for (const { address, objects } of listings.answers)
     for (const { id, isWhole, verified } of objects) {
       if (verified === null) continue;
@@ -131,7 +162,40 @@ export const readSnapshot = (
   scribes: readonly string[],
   snapshot: Snapshot,
   signal?: AbortSignal,
-): AsyncGenerator<Uint8Array, void> => readObject(access, scribes, idOfSnapshot(snapshot), signal);
+): AsyncGenerator<Uint8Array, void> =>
+  streamFrom(access, scribes, signal, async function* (links) {
+    const id = idOfSnapshot(snapshot);
+    const descriptor = await describeObject(links, id);
+    if (snapshot.chunked === undefined) yield* blocksOf(links, id, descriptor);
+    else yield* joinChunks(snapshot, await loadIndex(links, snapshot), chunksOn(links));
+  });
+
+/**
+ * Reads a snapshot as it is stored, in order to copy it. Yields the blocks of each of `chunks`, and then those of the
+ * snapshot's own blob. The scribes keep the snapshot meanwhile, as for any reader. Throws as `readSnapshot` does.
+ */
+export const readSnapshotBlobs = (
+  access: Access,
+  scribes: readonly string[],
+  snapshot: Snapshot,
+  chunks: readonly Chunk[],
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array, void> =>
+  streamFrom(access, scribes, signal, async function* (links) {
+    const id = idOfSnapshot(snapshot);
+    const descriptor = await describeObject(links, id);
+    for (const chunk of chunks) yield* blocksOf(links, chunk.digest, totalsOf(chunk));
+    yield* blocksOf(links, id, descriptor);
+  });
+
+/** Yields the blocks of a chunk, whichever snapshot names it. Throws as `readSnapshot` does. */
+export const readChunk = (
+  access: Access,
+  scribes: readonly string[],
+  chunk: Chunk,
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array, void> =>
+  streamFrom(access, scribes, signal, (links) => blocksOf(links, chunk.digest, totalsOf(chunk)));
 
 /**
  * Asks a worker to take a snapshot. Resolves when the snapshot is verified. Rejects with the worker's refusal.

@@ -10,7 +10,8 @@ import { callerKey } from '../links/client-limits.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Access, Security } from '../security.ts';
 import { type DiskTimes, type ScribeStatus, type WorkerStatus, WRONG_MACHINE } from '../status/status.ts';
-import { Connection, type ConnectionOptions, isRefusal } from './connection.ts';
+import { Connection, type ConnectionOptions } from './connection.ts';
+import { isRefusal } from './server-refusal.ts';
 
 /** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
 const ANSWER_MILLIS = 4000;
@@ -29,12 +30,13 @@ export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
  * the first server that answers, and from then on refuse servers of any other cluster. This matters if another cluster
  * later reuses one of the addresses.
  */
-export function firstCluster(security?: Security): Access {
+export function firstCluster(security?: Security, shard?: number): Access {
   let known = ANY_CLUSTER;
   return {
     get clusterId() {
       return known;
     },
+    shard,
     security,
     keepTo(clusterId) {
       if (known === ANY_CLUSTER) known = clusterId;

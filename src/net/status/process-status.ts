@@ -25,6 +25,8 @@ export interface HostStatus {
   readonly node: string;
   /** The newest protocol that the server speaks. */
   readonly protocol: number;
+  /** True if the server can read snapshots that are stored in chunks. Absent in older versions, which cannot. */
+  readonly readsChunks?: true;
   /** The computer's clock when the server answered, in milliseconds since 1970. */
   readonly wallMillis: number;
   /** How many file descriptors the process has open, and its limit (`ulimit -n`); null if the limit is unknown. */
@@ -69,6 +71,7 @@ export function hostStatus(security: Security | undefined): HostStatus {
     ...machine,
     version: VERSION,
     protocol: PROTOCOL_MAX,
+    readsChunks: true,
     node: process.versions.node,
     wallMillis: systemClock.wallMillis(),
     descriptors: descriptors(),

@@ -5,7 +5,9 @@
  */
 
 import { type Alarm, boundedAlarm, MAX_ALARMS } from '../../base/alarms/alarms.ts';
+import type { Bound } from '../../base/alarms/bounds.ts';
 import {
+  BOOLEAN,
   checkArgument,
   integer,
   matching,
@@ -43,7 +45,7 @@ const HEALTH = required(oneOf('good', 'warning', 'bad'));
 /** The last moment that a `Date` can hold. */
 const MAX_DATE_MILLIS = 8.64e15;
 const SINCE = integer(0, MAX_DATE_MILLIS);
-const ALARM = shaped<Omit<Alarm, 'server' | 'state'>>({
+const ALARM = shaped<Omit<Alarm, 'server' | 'state' | 'shard'>>({
   code: STRING,
   severity: required(oneOf('warning', 'bad')),
   subject: STRING,
@@ -80,6 +82,32 @@ export const METRICS = listOf(
     samples: SAMPLES,
   }),
 );
+
+/** The most bounds that one state machine or service may have. Each bound becomes two time series in the metrics. */
+const MAX_BOUNDS = 64;
+const SHORT_TEXT = rule(
+  'a string of 1 to 1,000 characters',
+  (value) => typeof value === 'string' && value !== '' && value.length <= 1000,
+);
+const BOUND = shaped<Bound>({
+  name: required(matching('a name of up to 64 lower-case letters, digits and hyphens', /^[a-z\d-]{1,64}$/)),
+  counts: required(SHORT_TEXT),
+  used: required(rule('a number from 0', (value) => Number.isFinite(value) && (value as number) >= 0)),
+  limit: required(rule('a number above 0', (value) => Number.isFinite(value) && (value as number) > 0)),
+  fullest: SHORT_TEXT,
+  whenFull: required(SHORT_TEXT),
+  remedy: required(SHORT_TEXT),
+  hasOwnAlarm: BOOLEAN,
+});
+/** The rule for the bounds of a local state machine or service. */
+export const BOUNDS: Rule = {
+  ...listOf(BOUND),
+  ...rule(`an array of up to ${MAX_BOUNDS} bounds`, (list) => Array.isArray(list) && list.length <= MAX_BOUNDS),
+};
+
+/** Returns the well-formed bounds in a worker's status. The field `bounds` may be absent. */
+export const boundsOf = ({ bounds }: { readonly bounds?: unknown }): readonly Bound[] =>
+  Array.isArray(bounds) ? bounds.filter((bound): bound is Bound => fits(bound, BOUND)) : [];
 
 /** Whether `value` satisfies the rule `shape`. */
 function fits(value: unknown, shape: Rule): boolean {

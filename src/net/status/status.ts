@@ -6,10 +6,21 @@
  * its threads (process-status.ts, threads.ts), services (services.ts, service-checks.ts), and spares (zones.ts).
  */
 
+import type { NativeReadStats } from '../../base/addon/values.ts';
 import type { Alarm } from '../../base/alarms/alarms.ts';
+import type { Bound } from '../../base/alarms/bounds.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
-import type { Configuration, EntryId, MembershipState, MemoryUse, StateDigest } from '../../core/types.ts';
+import type {
+  Configuration,
+  EntryId,
+  MembershipState,
+  MemoryUse,
+  NamedMachine,
+  Quorums,
+  StateDigest,
+  Voters,
+} from '../../core/types.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LinksStatus } from '../links/links.ts';
@@ -32,8 +43,12 @@ export interface IncompleteObject {
 export interface ObjectsStatus {
   /** The number of objects that the scribe has. */
   readonly held: number;
-  /** The total size of those objects. */
+  /** The total size of those objects. A chunk that several snapshots share counts once. */
   readonly bytes: number;
+  /**
+   * True if one of those objects is a snapshot in chunks, which earlier builds cannot read. Absent in older versions.
+   */
+  readonly hasChunkedSnapshot?: boolean;
   /** Up to 16 of the damaged objects. The scribe repairs them from the other scribes. */
   readonly damaged: readonly IncompleteObject[];
   /** Up to 16 of the objects that another scribe has and this scribe is still fetching. */
@@ -68,6 +83,8 @@ export interface DataBlobsStatus {
   readonly repaired: number;
   /** True if the scribe refused the last data blob for lack of space, and has deleted no data blob since. */
   readonly isFull: boolean;
+  /** The reads of data blobs that the addon has served. Absent without native links, and in older versions. */
+  readonly nativeReads?: NativeReadStats;
   /** For older versions: the `detail` of the alarm `failing-repair`, or null if that alarm is not raised. */
   readonly lastError: string | null;
 }
@@ -91,8 +108,54 @@ export interface SettingsStatus {
   readonly override: { readonly settings: Settings; readonly configured: Settings; readonly leftMillis: number } | null;
 }
 
-/** What a scribe reports of itself. */
+/** The newest configuration of shard 0 that a scribe knows to be committed. All other shards follow it. */
+export interface ClusterConfiguration {
+  /** The entry of shard 0's log that holds this configuration. */
+  readonly index: number;
+  /** The voters and quorum sizes. In a joint configuration, these are the new voters. Joining scribes are left out. */
+  readonly voters: Voters;
+  /** The named machines. */
+  readonly machines: readonly NamedMachine[];
+  /** The archive's setting, which applies to all shards. Absent if the cluster has no archive. */
+  readonly archive?: Configuration['archive'];
+}
+
+/** The state of one shard's log on one scribe. */
+export interface ShardSummary {
+  /** The shard's number, from 1. */
+  readonly shard: number;
+  /** The highest term of this shard that the scribe has seen. */
+  readonly term: number;
+  /** The shard's leader, whose entries this scribe accepts; null if there is none. */
+  readonly leader: { readonly workerId: string; readonly address: string } | null;
+  /** The highest index of the shard's log that the scribe knows to be committed. */
+  readonly commitIndex: number;
+  /** The index up to which the shard's log is fsynced on this scribe. */
+  readonly durableIndex: number;
+  /** Membership of this scribe in the shard, as in `ScribeStatus.state`. */
+  readonly state: MembershipState | 'failed';
+  /** The entry that holds the shard's newest configuration that the scribe knows to be committed; 0 if none does. */
+  readonly configurationIndex: number;
+  /** The storage uuids of the voters in that configuration. In a joint configuration, both sets are included. */
+  readonly voters: readonly string[];
+  /** The quorum sizes in that configuration. Absent if a majority decides. */
+  readonly quorums?: Quorums;
+  /** True if that configuration is a step of a change of the voters, or the log holds a newer configuration. */
+  readonly isChanging: boolean;
+  /** The bytes of this disk that the shard uses for its log, snapshots and other blobs. The quota limits them. */
+  readonly usedBytes: number;
+  /** True if the scribe refuses the shard's new entries, because the disk or the shard's quota is full. */
+  readonly noSpace: boolean;
+}
+
+/** What a scribe reports of itself. The fields about a log describe the shard that the connection belongs to. */
 export interface ScribeStatus extends SettingsStatus {
+  /** The number of the shard that this status describes. Absent if the cluster has no named machines. */
+  readonly shard?: number;
+  /** What this scribe knows of the cluster's voters and machines. Absent if the cluster has no named machines. */
+  readonly cluster?: ClusterConfiguration;
+  /** The other shards on this scribe, by rising number. Only in the status of shard 0, and only with named machines. */
+  readonly shards?: readonly ShardSummary[];
   /** The scribe's name, as operators know it. */
   readonly scribeId: string;
   /** The random id of the scribe's directory. Votes are counted by this id. */
@@ -108,6 +171,8 @@ export interface ScribeStatus extends SettingsStatus {
   readonly peers?: readonly string[];
   /** The storage uuids of the members that this scribe has listed earlier and no longer lists. Present with `peers`. */
   readonly delisted?: readonly string[];
+  /** True if the scribe's node also runs a worker, at the same address. Otherwise absent, as in older versions. */
+  readonly hasWorker?: true;
   /** The highest term that the scribe has seen. */
   readonly term: number;
   /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */
@@ -159,8 +224,21 @@ export interface ScribeStatus extends SettingsStatus {
   readonly written: { readonly bytes: number; readonly syncs: number };
   /** True if the scribe has no space for another log file. It refuses new entries now, or will do so soon. */
   readonly noSpace: boolean;
-  /** Reason for `noSpace`: NO_SPACE (the disk is full), RESOURCE_EXHAUSTED (no file can be opened) or null. */
-  readonly shortage: 'NO_SPACE' | 'RESOURCE_EXHAUSTED' | null;
+  /**
+   * Reason for `noSpace`: NO_SPACE (the disk is full), RESOURCE_EXHAUSTED (no file can be opened), QUOTA (the shard's
+   * commands wait for its quota) or null.
+   */
+  readonly shortage: 'NO_SPACE' | 'RESOURCE_EXHAUSTED' | 'QUOTA' | null;
+  /** The shard's quota on this disk. Absent in a cluster without named machines. */
+  readonly quota?: {
+    readonly bytes: number;
+    /** True if the machine sets no `quotaBytes`. The quota then follows the disk's free space. */
+    readonly isDefault: boolean;
+    /** The size of the shard's log, snapshots, code and data blobs. */
+    readonly usedBytes: number;
+    /** True if commands or data blobs wait for room within the quota. */
+    readonly isReached: boolean;
+  };
   /** Index ranges of log entries that the disk cannot read back. Other scribes provide the data to repair them. */
   readonly damaged: readonly { readonly from: number; readonly to: number }[];
   /** Number of damaged log batches repaired since this scribe started. */
@@ -212,7 +290,7 @@ export interface FollowingScribe {
   readonly delaysMicros: readonly number[];
 }
 
-/** The outcome of the snapshots that a worker has attempted as the leader. */
+/** The outcome of the snapshots that a worker has attempted. */
 export interface SnapshotsStatus {
   /** Why the last attempt failed; null if it did not. */
   readonly lastError: string | null;
@@ -220,6 +298,11 @@ export interface SnapshotsStatus {
   readonly failures: number;
   /** The size of the log at which a snapshot is taken automatically; null if automatic snapshots are off. */
   readonly logBytes: number | null;
+  /**
+   * The index of the last large snapshot that this worker had to write in full, because some server might not have been
+   * able to read chunks. Absent if there was none since the worker started.
+   */
+  readonly unchunkedIndex?: number;
 }
 
 /** What a worker reports of itself and of the cluster. */
@@ -230,6 +313,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly incarnation: string;
   /** The id of the worker's cluster. */
   readonly clusterId: string;
+  /** The number of the shard that this worker serves. Absent for shard 0, the cluster's first log. */
+  readonly shard?: number;
   /** The zone of this worker. Absent if not set. */
   readonly zone?: string;
   /** The zone in which the leader should preferably run. Absent if not set. */
@@ -249,6 +334,11 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly code: string;
   /** The hash of the code that this worker was started with. The log may make the worker run other code (`code`). */
   readonly startedCode: string;
+  /**
+   * True for a worker of shard 0 that has no state machine, because its process serves only named machines. Such a worker
+   * takes part in shard 0 only while that log names no state machine. Absent for any other worker.
+   */
+  readonly isIdle?: true;
   /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
   /**
@@ -258,9 +348,14 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly answeringNodeMajor?: number;
   /**
    * Set while the code that this worker was started with (`wanted`) waits to be deployed; otherwise null. If this
-   * worker leads and its attempt to deploy has failed, `refusal` gives the reason and the remedy.
+   * worker leads and its attempt to deploy has failed, `refusal` gives the reason and the remedy. `waitsFor` is set
+   * on the leader while only absent workers or nodes hold the deploy back. It lists their addresses, as `host:port`.
    */
-  readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
+  readonly deploy: {
+    readonly wanted: string;
+    readonly refusal: string | null;
+    readonly waitsFor?: readonly string[];
+  } | null;
   /**
    * True if this worker leads, and all code on the scribes that it trusts is signed under its own secret or authority.
    * The stored code then does not need the previous secret.
@@ -277,6 +372,11 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly digests: readonly StateDigest[];
   /** The number of client sessions in the state. Sessions make sure that a repeated call is applied only once (C01). */
   readonly sessions: number;
+  /**
+   * The use of everything that fills up with time, as measured about a second ago. Empty in a worker's first second,
+   * and absent in older versions.
+   */
+  readonly bounds?: readonly Bound[];
   /** The outcome of the worker's recent snapshots. */
   readonly snapshots: SnapshotsStatus;
   /** The alarms that this server has raised. `scriptorium status` derives more from the statuses of all servers. */

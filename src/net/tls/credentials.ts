@@ -68,6 +68,12 @@ export interface CertificateFiles {
   readonly bundle: string;
 }
 
+/** The whole content of a `Credentials` as plain data, for another thread of the same process. */
+export interface CredentialsCopy extends CertificateFiles {
+  readonly revoked: ReadonlySet<string>;
+  readonly isOptional: boolean;
+}
+
 // Certificate chains. A certificate is valid only while every certificate between it and its root is valid.
 
 /** The holder's certificate, followed by its issuer, that issuer's issuer, and so on. */
@@ -230,6 +236,36 @@ export class Credentials {
   /** Replaces the key and the certificates, and calls the listeners of `onChange`. */
   replace(files: CertificateFiles): void {
     this.#material = materialOf(MEMORY, files);
+    this.#changed();
+  }
+
+  /**
+   * The present content, for `fromCopy` and `adopt`. A thread that mirrors these credentials needs no secret, and reads
+   * no files.
+   * @internal
+   */
+  get copy(): CredentialsCopy {
+    const { settings, authorities, revoked, isOptional } = this.#material;
+    return {
+      key: `${settings.key}`,
+      certificates: `${settings.cert}`,
+      bundle: authorities.join(''),
+      revoked,
+      isOptional,
+    };
+  }
+
+  /** @internal */
+  static fromCopy(copy: CredentialsCopy, log: Logger): Credentials {
+    return new Credentials(MEMORY, log, materialOfCopy(copy), null);
+  }
+
+  /**
+   * Takes over a change of the credentials that these were copied from, as if the files had changed.
+   * @internal
+   */
+  adopt(copy: CredentialsCopy): void {
+    this.#material = materialOfCopy(copy);
     this.#changed();
   }
 
@@ -506,6 +542,12 @@ async function read(directory: string): Promise<Material> {
   const isOptional = existsSync(join(directory, OPTIONAL));
   return { ...materialOf(directory, { key, certificates, bundle }), isOptional, revoked: serialsIn(revoked) };
 }
+
+const materialOfCopy = ({ revoked, isOptional, ...files }: CredentialsCopy): Material => ({
+  ...materialOf(MEMORY, files),
+  revoked,
+  isOptional,
+});
 
 function materialOf(directory: string, { key, certificates, bundle }: CertificateFiles): Material {
   try {

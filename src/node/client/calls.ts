@@ -9,11 +9,11 @@
 
 import { onAbort } from '../../base/abort.ts';
 import { type Clock, systemClock } from '../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { OptionsCheck } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
 import { assert } from '../../core/assert.ts';
-import { isRefusal } from '../../net/rpc/connection.ts';
+import { isRefusal } from '../../net/rpc/server-refusal.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { checkCallOptions, DEFAULT_DEADLINE_MILLIS, type ProposeOptions } from './log-service.ts';
 import type { Session } from './session.ts';
@@ -71,15 +71,19 @@ export class Backoff {
   }
 }
 
-let resolveNewest: (value: unknown) => void;
-let rejectNewest: (error: unknown) => void;
+/** Receives the outcome of a call: the settlers of a promise, or an object that passes the outcome on. */
+export interface Recipient<Result = never> {
+  resolve(result: Result): void;
+  reject(error: unknown): void;
+}
+
+let newest: Recipient;
 /**
- * The executor of every call's promise. It saves `resolve` and `reject` in the two variables above, from which the
- * constructor of `Call` takes them. Allocating a new executor for each call would double the time to create a promise.
+ * The executor of every call's promise. It saves `resolve` and `reject` in `newest`. Allocating a new executor for each
+ * call would double the time to create a promise.
  */
-const keepSettlers = (resolve: (value: never) => void, reject: (error: unknown) => void): void => {
-  resolveNewest = resolve as (value: unknown) => void;
-  rejectNewest = reject;
+const keepSettlers = (resolve: Recipient['resolve'], reject: Recipient['reject']): void => {
+  newest = { resolve, reject };
 };
 
 /** One call that waits for its answer, across all its attempts. */
@@ -102,8 +106,7 @@ export class Call<T> {
   #sequence = 0;
   readonly #calls: Calls;
   readonly #convert: (answer: T) => unknown;
-  readonly #resolve = resolveNewest;
-  readonly #reject = rejectNewest;
+  readonly #recipient: Recipient;
   #ignoreSignal: (() => void) | undefined;
   #settled = false;
   /** The error of the last failed attempt. If the call misses its deadline, this error is reported as the reason. */
@@ -111,9 +114,9 @@ export class Call<T> {
   /** The call that this call waits for; see `waitFor`. */
   #awaited: Call<never> | null = null;
 
-  /** Call this right after `new Promise(keepSettlers)`. The call takes over that promise's `resolve` and `reject`. */
-  constructor(calls: Calls, convert: (answer: T) => unknown) {
+  constructor(calls: Calls, recipient: Recipient, convert: (answer: T) => unknown) {
     this.#calls = calls;
+    this.#recipient = recipient;
     this.#convert = convert;
   }
 
@@ -173,6 +176,11 @@ export class Call<T> {
     this.#awaited = other;
   }
 
+  /** Records why the call cannot be sent yet. If the call misses its deadline, it reports this reason. */
+  waitBecause(reason: ScriptoriumError): void {
+    this.#refusal = reason;
+  }
+
   /** Returns the session header for this call's `count` commands, or null if the call has no sequence number. */
   sessionHeader(count: number): SessionHeader | null {
     return this.#session?.header(this.#sequence, count) ?? null;
@@ -185,13 +193,13 @@ export class Call<T> {
   resolve(answer: T): void {
     if (!this.#end()) return;
     try {
-      this.#resolve(this.#convert(answer));
+      this.#recipient.resolve(this.#convert(answer) as never);
     } catch (error) {
       if (isScriptoriumError(error) && error.code === 'SESSION_EXPIRED') {
         this.#expired();
         return;
       }
-      this.#reject(error);
+      this.#recipient.reject(error);
     }
   }
 
@@ -199,7 +207,7 @@ export class Call<T> {
     if (!this.#end()) return;
     // If an earlier attempt may have taken effect, the call must not be reported as not executed.
     const isWrong = this.#isInDoubt && isScriptoriumError(error) && error.outcome === 'not-executed';
-    this.#reject(isWrong ? inDoubt(error) : error);
+    this.#recipient.reject(isWrong ? inDoubt(error) : error);
   }
 
   /**
@@ -229,7 +237,7 @@ export class Call<T> {
     if (this.#session !== null) this.#session.isExpired = true;
     const outcome = this.#isInDoubt ? 'unknown' : 'not-executed';
     const effect = this.#isInDoubt ? 'the command may have taken effect' : 'the command was not executed, so retry it';
-    this.#reject(
+    this.#recipient.reject(
       new ScriptoriumError('SESSION_EXPIRED', `the workers have forgotten this client's session; ${effect}`, {
         outcome,
       }),
@@ -292,17 +300,28 @@ export class Calls {
     check: OptionsCheck = checkCallOptions,
   ): Promise<Result> {
     const promise = new Promise<Result>(keepSettlers);
-    const call = new Call<T>(this, convert);
+    this.startFor(newest, options, begin, convert, check);
+    return promise;
+  }
+
+  /** Like `start`, but gives the outcome to `recipient`, and so needs no promise. `recipient.resolve` may throw. */
+  startFor<T>(
+    recipient: Recipient,
+    options: ProposeOptions,
+    begin: (call: Call<T>) => void,
+    convert: (answer: T) => unknown = unchanged,
+    check?: OptionsCheck,
+  ): void {
+    const call = new Call<T>(this, recipient, convert);
     this.#add(call as Call<never>);
     if (this.#cancelSweep === null) this.#sweepLater();
     try {
-      check(options);
+      check?.(options);
       call.expect(options);
       begin(call);
     } catch (error) {
       call.reject(error);
     }
-    return promise;
   }
 
   #add(call: Call<never>): void {
@@ -332,11 +351,11 @@ export class Calls {
     }
   }
 
-  /** Rejects every open call with CLOSED. Call this when no more answers can arrive. */
-  rejectAll(why: string): void {
+  /** Rejects every open call with `code`. Call this when no more answers can arrive. */
+  rejectAll(why: string, code: ErrorCode = 'CLOSED'): void {
     this.#each((call) => {
       const outcome = call.mayTakeEffect ? 'unknown' : 'not-executed';
-      call.reject(new ScriptoriumError('CLOSED', why, { outcome }));
+      call.reject(new ScriptoriumError(code, why, { outcome }));
     });
     this.#cancelSweep?.();
     this.#cancelSweep = null;

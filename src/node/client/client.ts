@@ -8,6 +8,7 @@
  * 3. calls.ts watches the deadline and decides about retries, and results.ts decodes the answer.
  *
  * Reads need no session. If the client has a zone, they go to a worker in that zone (`NearWorker`, below).
+ * A client calls one shard. For the shards of a named machine it makes further clients (machines.ts).
  * log-service.ts documents the public methods that a client shares with workers and embedded nodes.
  */
 
@@ -17,14 +18,16 @@ import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
 import { lazily } from '../../base/shortage.ts';
+import { unpinned } from '../../base/unpinned.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import { workerAt } from '../../net/address.ts';
 import { callerKey } from '../../net/links/client-limits.ts';
+import { releaseMessage } from '../../net/links/transport/large-messages.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { Batcher } from '../../net/rpc/batcher.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
-import { CLUSTER_ID, WORKER_ADDRESSES, ZONE } from '../../net/rpc/option-rules.ts';
+import { CLUSTER_ID, SHARD, WORKER_ADDRESSES, ZONE } from '../../net/rpc/option-rules.ts';
 import { ask } from '../../net/rpc/peers.ts';
 import { TokenReader } from '../../net/rpc/read-tokens.ts';
 import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
@@ -45,9 +48,10 @@ import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
 import type { ClientSecurity } from './by-secret.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
+import { CloseHooks } from './close-hooks.ts';
 import { checkBytes, checkChange, checkQuery } from './commands.ts';
 import type { EncodedCommands } from './encoded-commands.ts';
-import { LeaderFinder } from './leader-finder.ts';
+import { LeaderFinder, type ShardSearch } from './leader-finder.ts';
 import {
   type Applied,
   type AppliedBatch,
@@ -57,8 +61,10 @@ import {
   type OutOfLineOptions,
   type ProposeOptions,
 } from './log-service.ts';
+import type { Machines } from './machines.ts';
 import { Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
+import type { Sharded } from './sharded.ts';
 
 /** Options of `Client.connect`. */
 export interface ClientOptions {
@@ -82,6 +88,11 @@ export interface ClientOptions {
    * @defaultValue the cluster that answers first
    */
   readonly clusterId?: string;
+  /**
+   * The number of the shard that the client calls. The default is shard 0, the cluster's first log.
+   * @internal
+   */
+  readonly shard?: number | undefined;
   /**
    * Directory with this client's `tls.key`, `tls.crt` and `ca.crt`.
    * @defaultValue none: no TLS
@@ -122,8 +133,10 @@ const framePool = new BufferPool(8 * 1024 * 1024);
 /** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
 const WRONG_WORKER_CODES: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
 const CHANGE_DEADLINE_MILLIS = 60_000;
+const CLOSED = { code: 'CLOSED', why: 'the client was closed' } as const;
 
 const importBySecret = lazily(() => import('./by-secret.ts'));
+const importMachines = lazily(() => import('./machines.ts'));
 
 const checkOptions = optionsCheck<ClientOptions>({
   workers: required(WORKER_ADDRESSES),
@@ -133,6 +146,7 @@ const checkOptions = optionsCheck<ClientOptions>({
     (value) => typeof value === 'number' && value >= 100 && value <= 60_000,
   ),
   clusterId: CLUSTER_ID,
+  shard: SHARD,
   tls: TLS,
   secret: ANYTHING, // `Secret.from` validates it, because an error from a rule here would print the secret
   previousSecret: ANYTHING,
@@ -165,14 +179,28 @@ export class Client implements LogService {
   readonly #commandFrames = this.#frameBatcher();
   /** Synthetic entries (see `proposeSynthetic`) cannot share a frame with commands, so they have their own batcher. */
   readonly #syntheticFrames = this.#frameBatcher();
-  #closed = false;
+  /** Why calls are refused. Null while the client is open. */
+  #closed: { readonly code: ErrorCode; readonly why: string } | null = null;
+  readonly #closeHooks = new CloseHooks();
+  /** The client of shard 0 that has made this client, or else this client itself. */
+  readonly #first: Client;
+  readonly #openShard: (clusterId: string, shard: number, search: ShardSearch) => Client;
+  #machines: Machines<Client> | null = null;
 
   private constructor(
     options: SharingSecurity<ClientOptions>,
     transport: Transport,
     access: Access,
-    { release, beforeDial }: ClientSecurity,
+    { release, beforeDial }: Omit<ClientSecurity, 'security'>,
+    shardOf?: { readonly first: Client; readonly search: ShardSearch },
   ) {
+    this.#first = shardOf?.first ?? this;
+    this.#openShard = (clusterId, shard, search) => {
+      // A client that may discover workers keeps only those that serve its shard, so it begins with none.
+      const own = { ...options, workers: options.discover === false ? options.workers : [] };
+      const borrowed = { release: () => {}, beforeDial };
+      return new Client(own, transport, { ...access, clusterId, shard }, borrowed, { first: this, search });
+    };
     this.#releaseSecurity = release;
     const { zone, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS } = options;
     const addresses = (): readonly string[] => this.#finder.addresses;
@@ -182,6 +210,7 @@ export class Client implements LogService {
       transport,
       access,
       beforeDial,
+      search: shardOf?.search,
       discover: options.discover ?? true,
       responseTimeoutMillis,
       identity: { role: 'client', id: 'client', key: callerKey(access.security), address: null },
@@ -199,7 +228,7 @@ export class Client implements LogService {
   static connect(options: SharingSecurity<ClientOptions>): Promise<Client>;
   static async connect(options: SharingSecurity<ClientOptions>): Promise<Client> {
     checkOptions(options);
-    const { clusterId, secret, previousSecret, tls } = options;
+    const { clusterId, shard, secret, previousSecret, tls } = options;
     if (secret === undefined && previousSecret !== undefined)
       throw new ScriptoriumError('BAD_OPTION', 'previousSecret: it requires secret');
     if (secret !== undefined && tls !== undefined)
@@ -211,7 +240,7 @@ export class Client implements LogService {
     const security = { isApplication: true, ...opened.security };
     try {
       if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);
-      const access = clusterId === undefined ? firstCluster(security) : { clusterId, security };
+      const access = clusterId === undefined ? firstCluster(security, shard) : { clusterId, shard, security };
       return new Client(options, await selectTransport('ws', security), access, opened); // only ws can dial
     } catch (error) {
       opened.release();
@@ -265,10 +294,13 @@ export class Client implements LogService {
       ({ kind: 'query', request, deadlineMillis, query }) as const;
     const answer = await this.#ask(options, 'at-will', build, this.#near);
     if (answer.kind !== 'queryReply') throw mismatch('a query', answer);
-    return answer.result;
+    return unpinned(answer.result);
   }
 
-  async readRanges(readToken: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
+  async readRanges(
+    readToken: Uint8Array,
+    options: CallOptions = {},
+  ): Promise<readonly Uint8Array[] & { release?(): void }> {
     this.#checkOpen();
     checkBytes('a read token', readToken);
     const decoded = READ_TOKEN.decode(readToken);
@@ -289,7 +321,12 @@ export class Client implements LogService {
           (error: unknown) => call.reject(error),
         );
     });
-    return rangesIn(piece, decoded.ranges);
+    let isReleased = false;
+    const release = (): void => {
+      if (!isReleased) releaseMessage(piece);
+      isReleased = true;
+    };
+    return Object.defineProperty(rangesIn(piece, decoded.ranges), 'release', { value: release });
   }
 
   /**
@@ -298,15 +335,56 @@ export class Client implements LogService {
    * @throws DEADLINE_BEFORE_SEND if no worker answers in time; BAD_OPTION, CLOSED.
    */
   async status(options: CallOptions = {}): Promise<WorkerStatus> {
-    const answer = await this.#ask(options, 'at-will', (request) => ({ kind: 'status', request }));
-    if (answer.kind !== 'statusReply') throw mismatch('a status request', answer);
-    return answer.status as WorkerStatus;
+    return statusIn(await this.#ask(options, 'at-will', statusRequest));
+  }
+
+  /**
+   * Returns the shards of the named machine `name`. Each shard is a `Client` that connects at its first call, to the
+   * workers that serve that shard. Pass the result, or one of its shards, to `machineClient` or to `NamedLogs`.
+   *
+   * The shards close together with this client, so do not close them yourself. Asking again for the same machine gives
+   * the same shards. Once the machine is deleted, calls to its shards reject with NO_SUCH_MACHINE, even if a new machine
+   * gets its name.
+   * @example
+   * const seats = await client.machine('seats');
+   * await seats.shard('acme').propose(Buffer.from('add 5'));
+   * @throws NO_SUCH_MACHINE, with the names that exist; DEADLINE_BEFORE_SEND if no worker can tell in time; BAD_OPTION,
+   * CLOSED.
+   */
+  async machine(name: string, options: CallOptions = {}): Promise<Sharded<Client>> {
+    if (this.#first !== this) return await this.#first.machine(name, options);
+    const { Machines } = await importMachines();
+    this.#machines ??= new Machines({
+      addresses: () => this.#finder.addresses,
+      statusWhere: (whyNot, callOptions) => this.#statusWhere(whyNot, callOptions),
+      open: (clusterId, shard, search) => {
+        this.#checkOpen();
+        return this.#openShard(clusterId, shard, search);
+      },
+      retire: (shard, why) => void shard.#end({ code: 'NO_SUCH_MACHINE', why }),
+    });
+    return await this.#machines.find(name, options);
+  }
+
+  /** Asks for statuses until `whyNot` returns null for one. After any other status, turns to the leader. */
+  async #statusWhere(whyNot: (status: WorkerStatus) => string | null, options: CallOptions): Promise<WorkerStatus> {
+    const check = (answer: Answer, connection: Connection): void => {
+      const status = statusIn(answer);
+      const why = whyNot(status);
+      if (why === null) return;
+      if (status.role !== 'leader') this.#finder.moveOn(connection, status.leader?.address ?? null);
+      throw new ScriptoriumError('NO_LEADER', why);
+    };
+    return statusIn(await this.#ask(options, 'at-will', statusRequest, null, check));
   }
 
   /**
    * Changes the scribes or the quorum sizes, one change at a time, and resolves when the change is committed. A new
    * scribe must be running, empty and reachable, and votes only once it has the log. Repeating a completed change has
    * no effect. The default deadline is 60 s, because copying a long log takes time.
+   *
+   * The shards of named machines follow the change a few seconds later, and this call does not wait for them. Before
+   * you give up a disk, use `scriptorium members` or a node's `removeMember`, which do wait.
    * @example await client.changeMembers({ kind: 'remove', scribeId: 'c' });
    * @throws CHANGE_REFUSED, FORBIDDEN, BAD_OPTION or CLOSED if nothing was changed. After DEADLINE_EXCEEDED,
    * LEADERSHIP_LOST or CONNECTION_LOST, the change may still complete: check the members or repeat the call.
@@ -319,19 +397,32 @@ export class Client implements LogService {
     if (answer.kind !== 'membersChanged') throw mismatch('a change of the members', answer);
   }
 
+  onClose(finish: () => Promise<unknown>): () => void {
+    return this.#closeHooks.add(finish);
+  }
+
   /**
-   * Closes the connections. Open calls reject with CLOSED; a command that was sent may still take effect.
+   * Closes the connections. Open calls reject with CLOSED; a command that was sent may still take effect. Running
+   * consumers first give back their records, which takes at most a second.
    * @example await client.close();
    */
   async close(): Promise<void> {
-    this.#closed = true;
+    // The last calls of one shard's consumer may go to another shard, so all shards stay open until those calls end.
+    const clients = (): Client[] => [this, ...(this.#machines?.shards ?? [])];
+    const lastCalls = clients().flatMap((client) => client.#closeHooks.run() ?? []);
+    if (lastCalls.length > 0) await Promise.all(lastCalls);
+    await Promise.all(clients().map((client) => client.#end(CLOSED)));
+    this.#releaseSecurity();
+  }
+
+  async #end(reason: { readonly code: ErrorCode; readonly why: string }): Promise<void> {
+    this.#closed = reason;
     this.#proposer.flush();
     this.#synthetic.flush();
-    this.#calls.rejectAll('the client was closed');
+    this.#calls.rejectAll(reason.why, reason.code);
     this.#near?.close();
     this.#tokenReader.close();
     await this.#finder.close();
-    this.#releaseSecurity();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -352,7 +443,7 @@ export class Client implements LogService {
    * @internal
    */
   closeWhenIdle(): void {
-    this.#closed = true;
+    this.#closed = CLOSED;
     this.#finder.closeWhenIdle();
   }
 
@@ -414,12 +505,14 @@ export class Client implements LogService {
   /**
    * Sends a request, and retries it if the worker refuses it.
    * @param repeats `at-will` if the request is safe to repeat. It is then also retried if its answer was lost.
+   * @param check Throws an error to reject an answer. The request is repeated if that error is retriable.
    */
   async #ask(
     options: CallOptions,
     repeats: 'at-will' | 'once',
     build: (request: number, deadlineMillis: number) => ClientRequest,
     near: NearWorker | null = null,
+    check?: (answer: Answer, from: Connection) => void,
   ): Promise<Answer> {
     this.#checkOpen();
     return await this.#calls.start<Answer>(options, (call) => {
@@ -429,9 +522,10 @@ export class Client implements LogService {
           const connection = near?.connection() ?? (await this.#finder.connection());
           if (call.settled) return;
           const sent = repeats === 'once' ? [{ call }] : [];
-          call.resolve(
-            await this.#exchange(connection, (request) => encodeRequest(build(request, call.remainingMillis)), sent),
-          );
+          const encode = (request: number) => encodeRequest(build(request, call.remainingMillis));
+          const answer = await this.#exchange(connection, encode, sent);
+          check?.(answer, connection);
+          call.resolve(answer);
         } catch (error) {
           call.retry(error, this.#backoff.next(), () => void attempt());
         }
@@ -468,7 +562,7 @@ export class Client implements LogService {
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw new ScriptoriumError('CLOSED', 'the client was closed');
+    if (this.#closed !== null) throw new ScriptoriumError(this.#closed.code, this.#closed.why);
   }
 }
 
@@ -524,6 +618,13 @@ function resultsOf(frame: readonly Outgoing[], results: Uint8Array): Uint8Array[
       outcome: 'unknown',
     });
   }
+}
+
+const statusRequest = (request: number): ClientRequest => ({ kind: 'status', request });
+
+function statusIn(answer: Answer): WorkerStatus {
+  if (answer.kind !== 'statusReply') throw mismatch('a status request', answer);
+  return answer.status as WorkerStatus;
 }
 
 const mismatch = (asked: string, answer: Answer): ScriptoriumError =>

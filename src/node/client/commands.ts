@@ -6,6 +6,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, optionsCheck } from '../../base/options.ts';
 import { MAX_ENTRY_BYTES, MAX_OUT_OF_LINE_BYTES } from '../../core/limits.ts';
 import type { MembershipChange } from '../../core/membership.ts';
+import { whyNotMachine } from '../../core/shards.ts';
 import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
@@ -63,16 +64,22 @@ const checkChangeNames = optionsCheck({
   member: ANYTHING,
   quorums: ANYTHING,
   archive: ANYTHING,
+  name: ANYTHING,
+  shards: ANYTHING,
+  firstShard: ANYTHING,
+  quotaBytes: ANYTHING,
 });
 
 /** Throws BAD_OPTION for a malformed membership change. The leader would close the link on receiving such a change. */
 export function checkChange(change: MembershipChange): void {
   try {
     checkChangeNames(change, 'change');
+    const why = change.kind === 'createMachine' ? whyNotMachine(change) : null;
+    if (why !== null) throw new RangeError(why);
     decodeRequest(encodeRequest({ kind: 'changeMembers', request: 1, change }));
   } catch (cause) {
     const rule =
-      'a change must be { kind: add | remove | replace | quorums | archive } with the scribeId, member, quorums or archive that its kind needs';
+      'a change must be { kind: add | remove | replace | quorums | archive } with the scribeId, member, quorums or archive that its kind needs, or a change of a named machine';
     throw new ScriptoriumError('BAD_OPTION', `${rule}: ${(cause as Error).message}`, { cause });
   }
 }

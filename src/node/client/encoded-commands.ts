@@ -4,6 +4,7 @@
  * copy is kept until the call ends, so that a retry can send it again. `release` then returns its memory to a pool.
  */
 import { BufferPool } from '../../base/buffer-pool.ts';
+import { copyInto } from '../../base/bytes.ts';
 import { assert } from '../../core/assert.ts';
 import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
 import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../wire/batch/bulk.ts';
@@ -15,13 +16,17 @@ import { putU32 } from '../../wire/byte-writer.ts';
 import { PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
 import { checkCommands } from './commands.ts';
 
-const pool = new BufferPool(8 * 1024 * 1024);
+/** Where the memory for commands comes from. An embedded node has a pool in memory that its threads share. */
+export type CommandPool = Pick<BufferPool, 'take' | 'give'>;
+
+const ownPool = new BufferPool(8 * 1024 * 1024);
 const outOfLinePool = new BufferPool(24 * 1024 * 1024);
 const RELEASED = Buffer.alloc(0);
 
 export class EncodedCommands {
   #buffer: Buffer;
-  readonly #isPooled: boolean;
+  /** The pool to which `#buffer` must be returned; null if it is not this object's to return. */
+  #pool: CommandPool | null;
   #end: number;
   count: number;
   /**
@@ -38,18 +43,18 @@ export class EncodedCommands {
    * is used without a copy, and no commands may be added to it.
    * @param count - The number of commands in `from`, if that is a buffer.
    */
-  constructor(from: number | Buffer, count = 0) {
-    this.#isPooled = typeof from === 'number';
+  constructor(from: number | Buffer, count = 0, pool: CommandPool = ownPool) {
+    this.#pool = typeof from === 'number' ? pool : null;
     this.#buffer = typeof from === 'number' ? pool.take(from) : from;
-    this.#end = this.#isPooled ? 0 : this.#buffer.length;
+    this.#end = typeof from === 'number' ? 0 : this.#buffer.length;
     this.count = count;
   }
 
   /** Checks and copies `commands`. Throws BAD_OPTION or TOO_LARGE. */
-  static of(given: readonly Uint8Array[]): EncodedCommands {
+  static of(given: readonly Uint8Array[], pool?: CommandPool): EncodedCommands {
     // Read the caller's array only once. If it has getters or a custom iterator, a second read could differ.
     const commands: readonly Uint8Array[] = Array.isArray(given) ? [...given] : [];
-    const encoded = new EncodedCommands(checkCommands(commands) - SESSION_HEADER_BYTES);
+    const encoded = new EncodedCommands(checkCommands(commands) - SESSION_HEADER_BYTES, 0, pool);
     for (const command of commands) encoded.add(command);
     return encoded;
   }
@@ -58,12 +63,17 @@ export class EncodedCommands {
    * Copies commands that the caller has already encoded. Throws BAD_OPTION or TOO_LARGE. The copy is validated rather
    * than the original, because the original may be in shared memory, where another thread could still change it.
    */
-  static ofEncoded(records: Uint8Array): EncodedCommands {
+  static ofEncoded(records: Uint8Array, pool?: CommandPool): EncodedCommands {
     checkEncodedSize(records, MAX_SECTION_BYTES - SESSION_HEADER_BYTES);
-    const encoded = new EncodedCommands(records.length);
-    encoded.#buffer.set(records);
+    const encoded = new EncodedCommands(records.length, 0, pool);
+    copyInto(encoded.#buffer, 0, records);
     encoded.#end = records.length;
-    encoded.count = countEncoded(encoded.#buffer.subarray(0, encoded.#end));
+    try {
+      encoded.count = countEncoded(encoded.section);
+    } catch (error) {
+      encoded.release();
+      throw error;
+    }
     return encoded;
   }
 
@@ -85,7 +95,7 @@ export class EncodedCommands {
     if (end > this.#buffer.length) this.#grow(end);
     const buffer = this.#buffer;
     putU32(buffer, start, length);
-    if (length > 0) buffer.set(command, start + ENTRY_HEADER_BYTES);
+    if (length > 0) copyInto(buffer, start + ENTRY_HEADER_BYTES, command);
     this.#end = end;
     this.count++;
   }
@@ -111,17 +121,26 @@ export class EncodedCommands {
     writer.appendSection(this.section, this.count, session);
   }
 
-  /** Returns the memory to the pools. Call this when the call has ended. */
+  /** Returns the buffer of the commands. The caller must give it back to the pool, which `release` no longer does. */
+  takeOverBuffer(): Buffer {
+    this.#pool = null;
+    return this.#buffer;
+  }
+
+  /** Returns the memory to the pools. Call this when the call has ended. A second call does nothing. */
   release(): void {
-    if (this.#isPooled) pool.give(this.#buffer);
+    this.#pool?.give(this.#buffer);
+    this.#pool = null;
     this.#buffer = RELEASED;
     if (this.#outOfLineMemory !== null && !this.isOutOfLineValueLent)
       for (const buffer of this.#outOfLineMemory.splice(0)) outOfLinePool.give(buffer);
   }
 
   #grow(bytes: number): void {
+    const pool = this.#pool;
+    assert(pool !== null, 'commands are added only to a buffer from a pool');
     const grown = pool.take(Math.max(bytes, 2 * this.#buffer.length));
-    this.#buffer.copy(grown, 0, 0, this.#end);
+    copyInto(grown, 0, this.section);
     pool.give(this.#buffer);
     this.#buffer = grown;
   }

@@ -8,7 +8,7 @@
  */
 
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { random } from '../../base/random.ts';
 import { hostAndPort } from '../../net/address.ts';
 import { expandNames } from '../../net/name-lookup.ts';
@@ -17,8 +17,8 @@ import {
   type ConnectionOptions,
   DEFAULT_RESPONSE_TIMEOUT_MILLIS,
   DIAL_MILLIS,
-  isRefusal,
 } from '../../net/rpc/connection.ts';
+import { isRefusal } from '../../net/rpc/server-refusal.ts';
 import type { Access } from '../../net/security.ts';
 
 /** Milliseconds to avoid a worker that stopped answering, even if other workers still name it as the leader. */
@@ -26,8 +26,23 @@ const SUSPECT_MILLIS = 500;
 /** Number of network round trips from opening a connection to the first answer. */
 const DIAL_ROUND_TRIPS = 4;
 
+/** The pause after no worker of a shard was found. Each refusal costs a server a handshake, so retries must be slow. */
+const SEARCH_PAUSE_MILLIS = 100;
+
+/** How the client of a shard other than 0 finds that shard's workers (machines.ts). */
+export interface ShardSearch {
+  /** The name by which people know the shard, such as `seats/3`. */
+  readonly label: string;
+  /** The workers of shard 0. A worker of the wanted shard may listen at any of these addresses. */
+  contacts(): readonly string[];
+  /** Begins to refresh `contacts`, and to find out whether the shard was deleted. */
+  askForNews(): void;
+}
+
 export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
   readonly access: Access;
+  /** If given, its contacts are dialled after the known workers. They get no standbys until they have accepted a link. */
+  readonly search?: ShardSearch | undefined;
   /**
    * If true, the client learns the addresses of other workers. If false, the client uses only the given addresses and
    * the leader that a worker names, and gives up sooner on an attempt to connect.
@@ -73,11 +88,16 @@ export class LeaderFinder {
     this.#options = options;
     this.#refusals = new Map(contacts.map((address) => [address, null]));
     this.#standbys = new StandbyConnections(this.#known, (address, signal) => this.#open(address, signal));
-    this.#target = contacts[0] as string;
+    this.#target = (contacts[0] ?? options.search?.contacts()[0]) as string;
   }
 
   get addresses(): readonly string[] {
     return this.#known.addresses;
+  }
+
+  get #candidates(): readonly string[] {
+    const { search, discover } = this.#options;
+    return search === undefined || !discover ? this.addresses : [...new Set([...this.addresses, ...search.contacts()])];
   }
 
   /** Returns a connection to the presumed leader. After an UNREACHABLE error, the next call tries another worker. */
@@ -87,7 +107,7 @@ export class LeaderFinder {
     if (this.#current !== null) return this.#current;
     const first = this.#target;
     const isNamed = this.#isNamed;
-    const others = this.#known.addresses.filter((address) => address !== first && !this.#isSuspect(address));
+    const others = this.#candidates.filter((address) => address !== first && !this.#isSuspect(address));
     const dialled = firstToAnswer(
       [first, ...others],
       (address, signal) => this.#reach(address, signal),
@@ -98,8 +118,14 @@ export class LeaderFinder {
           ? {}
           : { dialMillis: Math.min(DIAL_MILLIS, this.#busyMillis * 2 ** this.#failures) }),
       },
-    ).catch((error: unknown) => {
-      throw this.#explain(error);
+    ).catch(async (error: unknown) => {
+      const { search } = this.#options;
+      if (search === undefined || this.#closed) throw this.#explain(error);
+      search.askForNews();
+      await new Promise<void>((resolve) => systemClock.setTimer(SEARCH_PAUSE_MILLIS, resolve));
+      if (!isScriptoriumError(error) || error.code !== 'WRONG_SHARD') throw this.#explain(error);
+      const message = `no worker that answers serves ${search.label}; start a node or a worker with this machine`;
+      throw new ScriptoriumError('WRONG_SHARD', message, { cause: error });
     });
     dialled.then(
       (connection) => {
@@ -166,6 +192,7 @@ export class LeaderFinder {
   moveOn(from: Connection, named: string | null): boolean {
     const leader = named === null ? null : hostAndPort(named);
     if (leader !== null) this.#learn([leader]);
+    if (leader === null || leader === from.address) this.#options.search?.askForNews();
     if (from !== this.#connected) return false; // another call has already switched to another worker
     if (leader !== null && this.#relayFallback.staysWith(from, leader, this.#busyMillis)) return false;
     if (leader !== null && leader !== from.address && !this.#isSuspect(leader)) {
@@ -214,7 +241,7 @@ export class LeaderFinder {
   }
 
   async #open(address: string, signal: AbortSignal): Promise<Connection> {
-    const { discover, access, beforeDial, ...options } = this.#options;
+    const { discover, access, beforeDial, search: _, ...options } = this.#options;
     const discovery = discover ? { onWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
     const note = (refusal: ScriptoriumError | null): void => {
       if (this.#refusals.has(address)) this.#refusals.set(address, refusal);
@@ -284,7 +311,7 @@ export class LeaderFinder {
   /** Makes the next known worker the target, skipping the worker that is being avoided. */
   #nextContact(): void {
     this.#isNamed = false;
-    const { addresses } = this.#known;
+    const addresses = this.#candidates;
     const after = addresses.indexOf(this.#target) + 1;
     const inTurn = [...addresses.slice(after), ...addresses.slice(0, after)];
     this.#target = inTurn.find((address) => !this.#isSuspect(address)) ?? (inTurn[0] as string);

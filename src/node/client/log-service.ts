@@ -33,6 +33,9 @@ export interface AppliedBatch {
 /**
  * The replicated log. Commands are copied immediately, so you may reuse their buffers. Queries are not copied: do not
  * change a query until its call has ended, because a retry sends it again.
+ *
+ * Calls are independent of each other. A call that is started later can be applied although an earlier call fails, or
+ * before an earlier call that has to be sent again. Await a call that must come first, or use `proposeBatch`.
  */
 export interface LogService {
   /**
@@ -78,11 +81,14 @@ export interface LogService {
    * ranges of data blobs. This method reads those ranges straight from the scribes, or through a worker if no scribe
    * can be reached. It resolves with the checked bytes of each range, as views of one buffer. If you wrap a
    * `LogService`, forward this method too, or else all records travel through a worker.
+   *
+   * If the result has the method `release`, you may call it to let the client reuse the buffer. Do not read the views
+   * afterwards. Named logs call it, so a wrapper that keeps the views must return a new array without that method.
    * @throws UNREACHABLE if the worker cannot reach a scribe either; FORBIDDEN if the read token has expired;
    * RANGE_GONE, CORRUPT, IO_ERROR, OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if the
    * bytes are not a read token; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */
-  readRanges?(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
+  readRanges?(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[] & { release?(): void }>;
   /**
    * Registers work, such as a server or a loop, that should finish before an embedded node stops. The node's `stop`
    * calls `end` to ask the work to finish. The node then keeps serving calls until you call the returned function, or
@@ -91,6 +97,16 @@ export interface LogService {
    * @throws BAD_OPTION.
    */
   onStop?(end: () => void): () => void;
+  /** The `drainMillis` of an embedded node's `stop`, once that has been called. Undefined until then. */
+  readonly drainMillis?: number | undefined;
+  /**
+   * Registers last calls for the moment at which a client closes, a worker stops, or a node's drain ends. Calls are
+   * accepted until the promise of `finish` has settled, but for at most a second. Consumers use this to give back their
+   * records, so forward this method if you wrap a `LogService`. The returned function cancels the registration.
+   * @example const forget = client.onClose(() => client.propose(Buffer.from('goodbye')));
+   * @throws BAD_OPTION.
+   */
+  onClose?(finish: () => Promise<unknown>): () => void;
 }
 
 /** Milliseconds that a call waits for its answer, unless its options say otherwise. */

@@ -18,9 +18,9 @@ import { Batcher } from '../../net/rpc/batcher.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { ResultReader } from '../../wire/results.ts';
-import type { Call, Calls } from './calls.ts';
+import type { Call, Calls, Recipient } from './calls.ts';
 import { checkCommand, checkOutOfLineValue } from './commands.ts';
-import { EncodedCommands } from './encoded-commands.ts';
+import { type CommandPool, EncodedCommands } from './encoded-commands.ts';
 import {
   type Applied,
   type AppliedBatch,
@@ -67,6 +67,7 @@ export class Proposer {
   readonly #send: Send;
   readonly #isNumbered: boolean;
   readonly #isSynthetic: boolean;
+  readonly #pool: CommandPool | undefined;
   readonly #batcher: Batcher<SharedCall>;
   #session: Session | null = null;
   /** Calls that wait until a session is open. */
@@ -79,13 +80,14 @@ export class Proposer {
   /**
    * `maxCallBytes` returns the size at which the collected commands are sent without waiting for the end of the tick.
    */
-  constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: Kind = 'command') {
+  constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: Kind = 'command', pool?: CommandPool) {
+    this.#pool = pool;
     this.#isNumbered = kind === 'command';
     this.#isSynthetic = kind === 'synthetic';
     this.#calls = calls;
     this.#batcher = new Batcher({
       maxBytes: () => maxCallBytes() - SESSION_HEADER_BYTES,
-      create: (expectedBytes) => new SharedCall(expectedBytes),
+      create: (expectedBytes) => new SharedCall(expectedBytes, pool),
       send: (shared, options) => this.#startShared(shared, options),
     });
     this.#send = send;
@@ -115,26 +117,29 @@ export class Proposer {
     return applied;
   }
 
+  /** The options were checked when the commands were proposed. */
   #startShared(shared: SharedCall, options: ProposeOptions): void {
-    const answered = this.#start(shared.commands, options, (proposed) => shared.resolve(proposed));
-    answered.catch((error: unknown) => shared.reject(error));
+    this.#calls.startFor<Proposed>(shared, options, (call) => this.#begin(call, shared.commands));
   }
 
   async proposeBatch(commands: readonly Uint8Array[], options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
-    const encoded = EncodedCommands.of(commands);
+    const encoded = EncodedCommands.of(commands, this.#pool);
     this.flush();
     return await this.#start(encoded, options, (proposed) => asBatchResult(proposed, encoded.count));
   }
 
   async proposeEncoded(records: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
-    const encoded = EncodedCommands.ofEncoded(records);
+    const encoded = EncodedCommands.ofEncoded(records, this.#pool);
     this.flush();
     return await this.#start(encoded, options, (proposed) => asLazyResult(proposed, encoded.count));
   }
 
-  /** Proposes commands on behalf of a proposer in another thread. Resolves with the results still encoded. */
-  proposeFor(commands: EncodedCommands, options: ProposeOptions): Promise<Proposed> {
-    return this.#start(commands, options, unlessExpired);
+  /**
+   * Proposes commands on behalf of a proposer in another thread, which has checked the options and owns the memory of the
+   * commands. When the call has ended, `recipient` gets the error, or the results still encoded.
+   */
+  proposeFor(commands: EncodedCommands, options: ProposeOptions, recipient: Recipient<Proposed>): void {
+    this.#calls.startFor<Proposed>(recipient, options, (call) => this.#begin(call, commands), unlessExpired);
   }
 
   /** Sends the commands collected in this tick without further delay. Their deadline starts when they are sent. */
@@ -143,15 +148,22 @@ export class Proposer {
   }
 
   #start<T>(commands: EncodedCommands, options: ProposeOptions, convert: (proposed: Proposed) => T): Promise<T> {
+    let hasBegun = false;
     const begin = (call: Call<Proposed>): void => {
-      call.onEnd(() => commands.release());
-      call.isSynthetic = this.#isSynthetic;
-      if (!this.#isNumbered) this.#send(call, commands);
-      else if (!this.#usable(call.beganAt))
-        this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
-      else this.#number(this.#session as Session, call, commands);
+      hasBegun = true;
+      this.#begin(call, commands);
     };
-    return this.#calls.start(options, begin, convert, checkProposeOptions);
+    const answered = this.#calls.start(options, begin, convert, checkProposeOptions);
+    if (!hasBegun) commands.release(); // the call was refused because of its options
+    return answered;
+  }
+
+  #begin(call: Call<Proposed>, commands: EncodedCommands): void {
+    call.onEnd(() => commands.release());
+    call.isSynthetic = this.#isSynthetic;
+    if (!this.#isNumbered) this.#send(call, commands);
+    else if (this.#usable(call.beganAt)) this.#number(this.#session as Session, call, commands);
+    else this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
   }
 
   /** Resolves when a session is open. Does not ask the cluster if an earlier call has opened one. */
@@ -278,13 +290,13 @@ const keep = (resolve: Resolve): void => {
  * Commands that were proposed one by one, in one tick and with equal options. They travel as one call, with one number,
  * one deadline and one answer, so that each costs only its promise and its result (decision 0058).
  */
-class SharedCall {
+class SharedCall implements Recipient {
   readonly commands: EncodedCommands;
   readonly #callers: Resolve[] = [];
   #answered = 0;
 
-  constructor(expectedBytes: number) {
-    this.commands = new EncodedCommands(expectedBytes);
+  constructor(expectedBytes: number, pool?: CommandPool) {
+    this.commands = new EncodedCommands(expectedBytes, 0, pool);
   }
 
   add(command: Uint8Array): Promise<Applied> {
@@ -298,7 +310,7 @@ class SharedCall {
   resolve(proposed: Proposed): void {
     assert(this.#callers.length === this.commands.count, 'each command of a shared call has one waiting caller');
     const firstIndex = firstIndexOf(proposed);
-    const results = new ResultReader(proposed.results);
+    const results = new ResultReader(proposed.results, true);
     for (const resolve of this.#callers) {
       const result = results.next();
       resolve(results.failed ? Promise.reject(failureOf(result)) : { index: firstIndex + this.#answered, result });
@@ -310,6 +322,7 @@ class SharedCall {
   }
 
   reject(error: unknown): void {
+    this.commands.release(); // needed if the call was refused before it began
     for (const resolve of this.#callers.splice(0).slice(this.#answered)) resolve(Promise.reject(error));
   }
 }

@@ -46,7 +46,7 @@ export function asLazyResult(proposed: Proposed, count: number): AppliedBatch {
 }
 
 function decodeEach({ results }: Proposed, count: number): (Uint8Array | Error)[] {
-  const reader = new ResultReader(results);
+  const reader = new ResultReader(results, true);
   const each: (Uint8Array | Error)[] = [];
   while (each.length < count) {
     const result = reader.next();

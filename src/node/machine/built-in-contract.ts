@@ -9,6 +9,7 @@
  */
 import type { DataBlobRange } from '../../core/types.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
+import type { FrozenState } from './frozen-state.ts';
 
 /** A `DataBlobRange` with the field names that stored bundles read. */
 interface OutOfLinePlace {
@@ -26,11 +27,19 @@ export interface BuiltInEntryContext extends EntryContext {
    * `DataBlobStore.read`, or lets a client read it with `DataBlobStore.readTokenFor`.
    */
   readonly body?: OutOfLinePlace | undefined;
+  /**
+   * True in at most one of all the runs of this entry: on the live state of the worker that appended the entry as
+   * leader. That run may report log lines and counts. The value differs between workers, so it must never affect the
+   * state or a result.
+   */
+  readonly isReported?: boolean;
 }
 
 /** A state machine that may keep out-of-line values. Every `StateMachine` is also a `BuiltInStateMachine`. */
 export interface BuiltInStateMachine extends StateMachine {
   apply(command: Uint8Array, context: BuiltInEntryContext): Uint8Array | undefined;
+  /** Also gets the skipped command, which may be any bytes. A worker of an earlier version passes no command. */
+  skipped?(context: EntryContext, command?: Uint8Array): void;
   /**
    * Announces the open data blob, which receives the out-of-line values of all commands until the next call of this
    * method. The id 0 means that no data blob is open. This method must not throw.
@@ -39,6 +48,25 @@ export interface BuiltInStateMachine extends StateMachine {
    * none of the values in that blob. Otherwise the scribes could delete the blob.
    */
   packOpened?(dataBlob: number, context: EntryContext): void;
+  /**
+   * Announces the hash of the code that the log names for the following entries. This method must not throw.
+   *
+   * The hash need not be that of the loaded code. In a dry run or a replay, other code applies the entries, and it must
+   * see the same hash as the code that applied them first. The same hash may be announced again, and a hash may be
+   * announced before `restore`.
+   */
+  codeLogged?(hash: string): void;
+  /**
+   * Freezes the state, so that its snapshot can be written while commands go on. The call is quick, whatever the size of
+   * the state. At most one frozen state is open at a time. Returns null if this version of the machine cannot freeze its
+   * state. The worker then takes the snapshot as it does for a user's state machine.
+   */
+  freeze?(): FrozenState | null;
+  /**
+   * Estimates by how many bytes the heap will grow when the parts of the state that `restore` has left encoded are used.
+   * The worker counts those bytes as needed now. Otherwise a restart would make a full worker look empty.
+   */
+  deferredHeapBytes?(): number;
 }
 
 /** Returns where the out-of-line value of the entry's command lies, or undefined if the command has none. */

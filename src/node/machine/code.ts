@@ -45,8 +45,11 @@ export interface NativePackage {
   readonly directory: string;
 }
 
-/** The code that a state machine's thread runs: a bundle, or the URL of a built-in state machine's module. */
-export type Program = Bundle | { readonly module: string };
+/**
+ * The code that a state machine's thread runs: a bundle, or the URL of a built-in state machine's module. If the module
+ * can behave as several versions, `version` selects one, and the module exports `factoryOfVersion(version)`.
+ */
+export type Program = Bundle | { readonly module: string; readonly version?: number };
 
 /**
  * A part of scriptorium on which the results of state machines depend, such as the runtime of typed machines.
@@ -66,6 +69,8 @@ export interface MachineRuntime {
    * hashes the variants to recognize its own code under an older seal.
    */
   earlierSeals(sealed: string): string[];
+  /** Loads the runtime's own modules in advance, which `load` would otherwise do. */
+  preload(): Promise<unknown>;
   /** Calls `evaluate`, which runs a bundle's top level. Rejects if an unsupported version has sealed the bundle. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code cannot work with the state. A deploy runs it on a copy of the newest state. */
@@ -101,6 +106,11 @@ export interface DryRunOutcome {
 
 /** The entry points that have been imported. */
 const entryPoints = new Map<string, () => Promise<{ MACHINE_RUNTIME?: MachineRuntime }>>();
+
+/** Names the runtime that an entry point exports, so that `runtimeOf` need not load all else that it exports. */
+export function knowRuntime(entryPoint: string, runtime: MachineRuntime): void {
+  entryPoints.set(entryPoint, async () => ({ MACHINE_RUNTIME: runtime }));
+}
 
 /** Returns the runtime that a bundle runs on, or null if it has none. Loads only entry points that the bundle uses. */
 export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promise<MachineRuntime | null> {

@@ -2,6 +2,7 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
+import type { Bound } from '../../base/alarms/bounds.ts';
 import type { MachineCode, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
@@ -23,8 +24,12 @@ export interface EntryContext {
 export interface CodeChange {
   /** The code that has run so far. */
   readonly from: MachineCode;
-  /** Restarts the time limit `machine.runDeadlineMillis`. Call it after each step of a long but finite migration. */
-  progressed(): void;
+  /**
+   * Restarts the time limit `machine.runDeadlineMillis`. Call it after each step of a long but finite migration.
+   * @param timeLimits - How many times that limit the next step may take, if the step cannot be divided. The default is
+   * 1, and a value above 1000 counts as 1000.
+   */
+  progressed(timeLimits?: number): void;
 }
 
 /** A byte-level state machine. All methods are synchronous. The same commands must give the same state everywhere. */
@@ -91,6 +96,14 @@ export interface StateMachine {
    * the results of commands must not depend on when this method was called.
    */
   report?(): Readonly<Record<string, unknown>>;
+  /**
+   * Returns the use of everything in the state that has a limit and fills up with time: at most 64 bounds. The worker
+   * derives gauges and an early alarm from each. Called about once a second while entries are applied, and every
+   * ten seconds otherwise. These moments differ between workers, so the method must not change the state. Commands wait
+   * for it, so it must be quick.
+   * @param nowMillis The time on the log's clock, in milliseconds since 1970.
+   */
+  measureBounds?(nowMillis: number): readonly Bound[];
   /**
    * Called when the cluster was restored from a backup or recovered from surviving disks, before any command of the new
    * cluster. This method must not throw.

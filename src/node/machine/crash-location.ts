@@ -3,8 +3,13 @@
  * host.ts) reads the record to notice that the state machine is stuck, and to find the cause of a crash.
  */
 
-/** The shared memory holds `run` and `at` (see `Place`). `run` is 0 while the state machine's code is not running. */
-const FIELDS = 2;
+/**
+ * The shared memory holds `run` and `at` (see `Place`), and then `timeLimits`. `run` is 0 while the state machine's code
+ * is not running.
+ */
+const FIELDS = 3;
+/** Bounds `timeLimits`, so that no state machine can switch the watchdog off. */
+const MAX_TIME_LIMITS = 1000;
 
 export interface Place {
   /** The number of the task that the thread is working on. Tasks are numbered from 1; see tasks.ts. */
@@ -15,7 +20,7 @@ export interface Place {
 
 export class CrashLocation {
   readonly memory: SharedArrayBuffer;
-  readonly #fields: Float64Array;
+  #fields: Float64Array;
 
   constructor(memory = new SharedArrayBuffer(FIELDS * Float64Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
@@ -26,6 +31,23 @@ export class CrashLocation {
   begin(run: number, at: number): void {
     this.#fields[1] = at;
     this.#fields[0] = run;
+  }
+
+  /** Like `begin`, and sets `timeLimits` until the next call of this method. */
+  beginLong(run: number, at: number, timeLimits: number): void {
+    this.begin(run, at);
+    this.#fields[2] = timeLimits;
+  }
+
+  /** Leaves the present record in the shared memory for good. Later calls of this object no longer change it. */
+  detach(): void {
+    this.#fields = new Float64Array(FIELDS);
+  }
+
+  /** How many times its usual time limit the running step may take: a whole number, at least 1. */
+  get timeLimits(): number {
+    const given = this.#fields[2]!;
+    return given > 1 ? Math.min(Math.ceil(given), MAX_TIME_LIMITS) : 1;
   }
 
   end(): void {

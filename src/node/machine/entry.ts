@@ -16,8 +16,16 @@ export class Entry implements BuiltInEntryContext {
   #state: number | null = null;
   /** The number of calls of `reseed`. */
   #stream = 0;
+  readonly #isReported: boolean;
 
-  constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: DataBlobRange) {
+  constructor(
+    index: number,
+    term: number,
+    timestampMillis: number,
+    outOfLineValue?: DataBlobRange,
+    isReported = false,
+  ) {
+    this.#isReported = isReported;
     // `body` means an out-of-line value, and `pack` means a data blob. These old names must stay, because the bundles
     // that are stored in logs and archives use them (see built-in-contract.ts).
     this.body = outOfLineValue && {
@@ -28,6 +36,10 @@ export class Entry implements BuiltInEntryContext {
     this.index = index;
     this.term = term;
     this.timestampMillis = timestampMillis;
+  }
+
+  get isReported(): boolean {
+    return this.#isReported;
   }
 
   /** The 32-bit state of the random generator. Assigning an earlier value repeats the numbers that followed it. */

@@ -1,70 +1,99 @@
 /**
- * Encodes the frequent messages between the worker and the state machine's thread: commands, queries and results. Each
- * message is a flat array of numbers plus one buffer, which is transferred to the other thread without a copy.
- * Structured cloning of the objects in tasks.ts would cost more than applying a small batch.
+ * Encodes the frequent messages between the worker and the state machine's thread: commands, queries and results.
+ * Structured cloning of the objects in tasks.ts would cost more than applying a small batch. So a task is reduced to a
+ * list of numbers, its *fields*, and the bytes of its commands or queries.
+ *
+ * A small task travels in the shared memory of a `StagingBuffer`: the number of fields, the fields, and then the bytes.
+ * The numbers are float64. A large task travels as a flat array, with its bytes in a buffer that is transferred. Results
+ * are a flat array too, and their bytes travel through a second `StagingBuffer`.
  */
+import { bufferView, copyInto } from '../../base/bytes.ts';
+import type { StagingBuffer } from '../../base/staging-buffer.ts';
 import type { ApplyOutcome, ApplyTask, FlatResults, MachineBatch, PlacedBatch, ReadTask } from './tasks.ts';
 
-/** An encoded `ApplyTask` or `ReadTask`. `bytes` holds the commands or queries, and `run` is the task's number. */
-export type FlatTask = [bytes: ArrayBuffer, kind: number, run: number, ...fields: number[]];
+/** An encoded `ApplyTask` or `ReadTask`, before it is sent. `parts` holds the commands or queries. */
+export interface FlatTask {
+  readonly fields: [kind: number, run: number, ...others: number[]];
+  readonly parts: readonly Uint8Array[];
+}
+
+/** The message for a `FlatTask`: its offset in the shared memory, or its fields and a buffer with its bytes. */
+export type PackedTask = number | [fields: readonly number[], bytes: ArrayBuffer];
 
 const APPLY = 0;
 const READ = 1;
-/** The position in a `FlatTask` at which `fields` begin. */
-const FIRST_FIELD = 3;
+/** The position of the first number that depends on the kind of the task. */
+const FIRST_FIELD = 2;
+const FIELD_BYTES = Float64Array.BYTES_PER_ELEMENT;
 /** The position in `FlatResults` at which the sizes of the batches' results begin. */
 const FIRST_SECTION = 4;
 /** Encodes null or undefined in place of a number. */
 const NONE = -1;
 
-/**
- * Encodes batches as a task. The commands are copied into a new buffer, because transferring the log's own buffers
- * would detach them. The new buffer is never reused, so a command cannot change while a state machine holds it.
- */
 export function flattenApply(run: number, batches: readonly MachineBatch[]): FlatTask {
-  let size = 0;
-  for (const { section } of batches) size += section?.length ?? 0;
-  const bytes = Buffer.allocUnsafeSlow(size);
-  const flat: FlatTask = [bytes.buffer, APPLY, run];
-  let offset = 0;
+  const fields: FlatTask['fields'] = [APPLY, run];
+  const parts: Uint8Array[] = [];
   for (const batch of batches) {
     const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped, opens, restored } = batch;
-    flat.push(firstIndex, term, timestampMillis, count, section?.length ?? NONE, wantsResults ? 1 : 0);
-    flat.push(opens ?? NONE, skipped?.length ?? 0);
-    if (skipped !== undefined) for (const index of skipped) flat.push(index);
-    if (section === null) {
-      flat.push(restored?.lastIndex ?? NONE, restored?.holds === true ? 1 : 0, batch.nodeMajor ?? 0);
-      continue;
-    }
-    bytes.set(section, offset);
-    offset += section.length;
+    fields.push(firstIndex, term, timestampMillis, count, section?.length ?? NONE, wantsResults ? 1 : 0);
+    fields.push(opens ?? NONE, skipped?.length ?? 0);
+    if (skipped !== undefined) for (const index of skipped) fields.push(index);
+    if (section !== null) parts.push(section);
+    else fields.push(restored?.lastIndex ?? NONE, restored?.holds === true ? 1 : 0, batch.nodeMajor ?? 0);
   }
-  return flat;
+  return { fields, parts };
+}
+
+export function flattenRead({ run, minimumIndex, queries }: ReadTask): FlatTask {
+  const fields: FlatTask['fields'] = [READ, run, minimumIndex];
+  for (const query of queries) fields.push(query.length);
+  return { fields, parts: queries };
+}
+
+/** Copies a task for the thread. The log's own buffers cannot be handed over, because the worker still uses them. */
+export function packTask({ fields, parts }: FlatTask, staging: StagingBuffer): PackedTask {
+  let size = 0;
+  for (const part of parts) size += part.length;
+  const headBytes = (1 + fields.length) * FIELD_BYTES;
+  const room = staging.reserve(headBytes + size);
+  if (room === null) return [fields, concatInto(Buffer.allocUnsafeSlow(size), 0, parts).buffer as ArrayBuffer];
+  const { byteOffset } = concatInto(room, headBytes, parts);
+  const numbers = new Float64Array(staging.memory, byteOffset, 1 + fields.length);
+  numbers[0] = fields.length;
+  for (let at = 0; at < fields.length; at++) numbers[1 + at] = fields[at]!;
+  return byteOffset;
+}
+
+function concatInto(target: Buffer, start: number, parts: readonly Uint8Array[]): Buffer {
+  let offset = start;
+  for (const part of parts) {
+    copyInto(target, offset, part);
+    offset += part.length;
+  }
+  return target;
 }
 
 /**
- * Encodes queries as a task. They are copied into one new buffer. A query may be a view of a much larger buffer, and
- * structured cloning would copy that whole buffer.
+ * Decodes a task. Its commands or queries are in a buffer that holds nothing else, and that is never reused. So a command
+ * cannot change while a state machine holds it.
  */
-export function flattenRead({ run, minimumIndex, queries }: ReadTask): FlatTask {
-  let size = 0;
-  for (const query of queries) size += query.length;
-  const bytes = Buffer.allocUnsafeSlow(size);
-  const flat: FlatTask = [bytes.buffer, READ, run, minimumIndex];
-  let offset = 0;
-  for (const query of queries) {
-    bytes.set(query, offset);
-    offset += query.length;
-    flat.push(query.length);
-  }
-  return flat;
+export function unpackTask(packed: PackedTask, staging: StagingBuffer): ApplyTask | ReadTask {
+  if (typeof packed !== 'number') return unflattenTask(packed[0], new Uint8Array(packed[1]));
+  const length = staging.lengthAt(packed);
+  const numbers = new Float64Array(staging.memory, packed, Math.floor(length / FIELD_BYTES));
+  const fields: number[] = [];
+  // `Math.trunc` changes no value. It lets V8 store small integers as such, and not as boxed floats.
+  for (let at = 1; at <= numbers[0]!; at++) fields.push(Math.trunc(numbers[at]!));
+  const headBytes = (1 + fields.length) * FIELD_BYTES;
+  const bytes = new Uint8Array(new Uint8Array(staging.memory, packed + headBytes, length - headBytes));
+  staging.release();
+  return unflattenTask(fields, bytes);
 }
 
-export const unflattenTask = (flat: FlatTask): ApplyTask | ReadTask =>
-  flat[1] === APPLY ? unflattenApply(flat) : unflattenRead(flat);
+const unflattenTask = (fields: readonly number[], bytes: Uint8Array): ApplyTask | ReadTask =>
+  fields[0] === APPLY ? unflattenApply(fields, bytes) : unflattenRead(fields, bytes);
 
-function unflattenApply(flat: FlatTask): ApplyTask {
-  const fields = flat as number[];
+function unflattenApply(fields: readonly number[], bytes: Uint8Array): ApplyTask {
   const batches: PlacedBatch[] = [];
   for (let at = FIRST_FIELD; at < fields.length; ) {
     const firstIndex = fields[at++]!;
@@ -99,31 +128,34 @@ function unflattenApply(flat: FlatTask): ApplyTask {
       nodeMajor,
     });
   }
-  return { kind: 'apply', run: flat[2], batches, bytes: new Uint8Array(flat[0]) };
+  return { kind: 'apply', run: fields[1]!, batches, bytes };
 }
 
-function unflattenRead([buffer, , run, minimumIndex = 0, ...lengths]: FlatTask): ReadTask {
-  let end = 0;
-  const queries = lengths.map((length) => {
+function unflattenRead(fields: readonly number[], { buffer, byteOffset }: Uint8Array): ReadTask {
+  let end = byteOffset;
+  const queries = fields.slice(FIRST_FIELD + 1).map((length) => {
     end += length;
     return new Uint8Array(buffer, end - length, length);
   });
-  return { kind: 'read', run, minimumIndex, queries };
+  return { kind: 'read', run: fields[1]!, minimumIndex: fields[FIRST_FIELD]!, queries };
 }
 
-export function flattenResults({ bytes, stateHashes, thrown, reports, sectionBytes }: ApplyOutcome): FlatResults {
-  const flat: FlatResults = [bytes.buffer, stateHashes, thrown.length === 0 ? null : thrown, reports];
+/** `staging` must have allocated the outcome's `bytes`. */
+export function flattenResults(outcome: ApplyOutcome, staging: StagingBuffer): FlatResults {
+  const { bytes, stateHashes, thrown, reports, sectionBytes } = outcome;
+  const flat: FlatResults = [staging.parcelOf(bytes), stateHashes, thrown.length === 0 ? null : thrown, reports];
   for (const size of sectionBytes) flat.push(size);
   return flat;
 }
 
 /** Returns the encoded results of each batch as a `Buffer`, or null for a batch without results. */
-export function unflattenResults(flat: FlatResults): (Uint8Array | null)[] {
+export function unflattenResults(flat: FlatResults, staging: StagingBuffer): (Uint8Array | null)[] {
+  const { buffer, byteOffset } = staging.open(flat[0]);
   const sections: (Uint8Array | null)[] = [];
-  let offset = 0;
+  let offset = byteOffset;
   for (let at = FIRST_SECTION; at < flat.length; at++) {
     const size = flat[at] as number | null;
-    sections.push(size === null ? null : Buffer.from(flat[0], offset, size));
+    sections.push(size === null ? null : bufferView(buffer, offset, size));
     offset += size ?? 0;
   }
   return sections;

@@ -7,19 +7,22 @@
  * in order. When that thread dies, its state is lost, and all unanswered and later calls fail with
  * STATE_MACHINE_FAILED. The worker then decides whether to start another host.
  *
- * - The interface that state machines implement: contract.ts, built-in-contract.ts, entry.ts.
- * - In the worker's thread: machine-thread.ts starts the thread, watchdog.ts detects a stuck state machine,
- *   crash-history.ts remembers causes of crashes, and running-code.ts follows the code upgrades in the log.
+ * - The interface that state machines implement: contract.ts, built-in-contract.ts, frozen-state.ts, entry.ts.
+ * - In the worker's thread: machine-thread.ts and thread-pool.ts start the thread, watchdog.ts detects a stuck state
+ *   machine, crash-history.ts remembers causes of crashes, failed-loads.ts tells faulty code from a shortage, and
+ *   running-code.ts follows the code upgrades in the log.
  * - Between the threads: tasks.ts defines the messages, and flat-messages.ts, mailbox.ts and block-feed.ts carry them.
  * - In the state machine's thread: thread.ts is the main loop, runner.ts applies entries, sessions.ts detects repeated
- *   calls, and result-writer.ts and snapshot-format.ts encode the output.
+ *   calls, result-writer.ts encodes the results, and slicer.ts writes the snapshot of a frozen state.
  * - code.ts, bundle.ts and programs/ bundle, identify and load code. memory/ measures how much memory the state needs.
  */
 
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
+import type { BoundUse } from '../../base/alarms/bounds.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
 import { exhausted, isShortage, isShortOfDescriptors, throwIfShortage } from '../../base/shortage.ts';
+import { StagingBuffer } from '../../base/staging-buffer.ts';
 import { assert } from '../../core/assert.ts';
 import {
   type CodeUpgrade,
@@ -34,7 +37,8 @@ import { BlockFeed, SourceFailed } from './block-feed.ts';
 import { describeCode, isSameCode, plainName, settingsTextOf, UNNAMED, versionOf } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
-import { type FlatTask, flattenApply, flattenRead, unflattenResults } from './flat-messages.ts';
+import { forgetFailedLoads, judgeFailedLoad } from './failed-loads.ts';
+import { type FlatTask, flattenApply, flattenRead, packTask, unflattenResults } from './flat-messages.ts';
 import { MachineThread, type MachineThreadOptions } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
@@ -49,7 +53,9 @@ import type {
   ReadTask,
   Reply,
   Reports,
+  SliceOutcome,
   SnapshotOutcome,
+  StateBounds,
   Task,
 } from './tasks.ts';
 import { EMPTY_QUERY } from './tasks.ts';
@@ -96,11 +102,22 @@ export interface MachineOptions {
    */
   readonly runDeadlineMillis?: number;
   /**
+   * The quota for the heap and the buffers of the state, for a shard that shares its process with other shards.
+   * @internal
+   */
+  readonly memoryBytes?: number;
+  /**
    * The version of a built-in state machine, which is not bundled and so has no hash. The version must change whenever
    * the same commands would give different results.
    * @internal
    */
   readonly version?: number;
+  /**
+   * The oldest version that the module of a built-in state machine can still behave as. A worker continues a log of such
+   * a version with the old behaviour. Once all workers have `version`, the leader deploys it like any new code.
+   * @internal
+   */
+  readonly oldestVersion?: number;
 }
 
 export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOptions, 'execArgv'> {
@@ -120,6 +137,16 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
   threw?(error: ThrownError): void;
 }
 
+/** The state of one moment, which the state machine's thread keeps readable while it applies later entries. */
+export interface FrozenLiveState {
+  /** The last entry that the frozen state includes. */
+  readonly index: number;
+  /** Lets the thread work on the snapshot for about `millis`, after all earlier calls. Rejects if the thread has ended. */
+  slice(millis: number): Promise<SliceOutcome>;
+  /** Ends the copying on write, unless the last slice or a failure has ended it. */
+  release(): void;
+}
+
 /** A task that was sent to the state machine's thread, and awaits its reply. */
 interface Run {
   readonly task:
@@ -135,6 +162,7 @@ export class MachineHost {
   readonly #crashes: CrashHistory;
   readonly #crashLocation = new CrashLocation();
   readonly #gauge = new MemoryGauge();
+  readonly #staging = { tasks: new StagingBuffer(), results: new StagingBuffer() };
   #digests: readonly StateDigest[] = [];
   #nextRun = 1;
   readonly #thread: MachineThread;
@@ -149,6 +177,8 @@ export class MachineHost {
   #closed: ScriptoriumError | null = null;
   #crash: ScriptoriumError | null = null;
   #canSnapshot = false;
+  /** Whether the loaded state machine has `digest`, so that a state hash stands for the whole state. */
+  hasDigest = false;
   /** The `name` of the loaded state machine; null if it has none. */
   #name: string | null = null;
   /** The names of the services that the loaded state machine requires. */
@@ -171,6 +201,8 @@ export class MachineHost {
    * The two differ while old entries are replayed with newer code (see `upgradeCode`).
    */
   #loaded: MachineCode;
+  /** The hashes that travel to the thread with the next task; see `TaskAfterCodes`. */
+  readonly #loggedCodes: string[] = [];
   /** The last log index that was sent to the thread. The thread may not have applied it yet. */
   #sentIndex = 0;
   #appliedIndex = 0;
@@ -192,11 +224,17 @@ export class MachineHost {
       died: (cause) => this.#died(cause),
     });
     const place = (): string => JSON.stringify(this.#crashLocation.now);
-    const watchdog = (what: string, deadlineMillis: number): Watchdog =>
-      new Watchdog(deadlineMillis, place, () => {
-        if (this.#gauge.isCollecting) return this.#runWatchdog.progress(true);
-        this.#thread.terminate(new Error(`no progress in ${what} within the deadline of ${deadlineMillis} ms`));
-      });
+    const timeLimits = (): number => this.#crashLocation.timeLimits;
+    const watchdog = (what: string, deadlineMillis: number): Watchdog => {
+      const expired = (): void => {
+        if (this.#gauge.isCollecting) this.#runWatchdog.progress(true);
+        else
+          this.#thread.terminate(
+            new Error(`no progress in ${what} within the deadline of ${timeLimits() * deadlineMillis} ms`),
+          );
+      };
+      return new Watchdog(deadlineMillis, place, expired, timeLimits);
+    };
     this.#runWatchdog = watchdog('a call to the state machine', runDeadlineMillis);
     this.#loadWatchdog = watchdog('loading', LOAD_DEADLINE_MILLIS);
   }
@@ -229,6 +267,11 @@ export class MachineHost {
   /** How much memory the state needs. Null until it was measured for the first time. */
   get memory(): MemoryUse | null {
     return this.#gauge.now;
+  }
+
+  /** The bytes of the state, and the most for which a deploy has room. Null if unmeasured, or if no deploy can come. */
+  get deployMemory(): BoundUse | null {
+    return this.#canSnapshot ? this.#gauge.deployUse : null;
   }
 
   /** The number of client sessions in the state. */
@@ -272,6 +315,11 @@ export class MachineHost {
     return this.#canSnapshot;
   }
 
+  /** Whether `freeze` is expected to succeed. The answer may change with a restore or a code upgrade. */
+  get canFreeze(): boolean {
+    return this.#gauge.canFreeze;
+  }
+
   /** Registers a listener that is called when the thread has died. By then, all unanswered calls have been rejected. */
   onCrash(listener: (error: ScriptoriumError) => void): void {
     const crash = this.#crash;
@@ -296,7 +344,7 @@ export class MachineHost {
     const run = this.#nextRun++;
     const flat = flattenApply(run, batches);
     if (this.#refusal === null) this.#sentIndex = next - 1;
-    const answer = this.#run({ kind: 'apply', run, lastIndex: next - 1 }, [flat[0]], flat);
+    const answer = this.#run({ kind: 'apply', run, lastIndex: next - 1 }, [], flat);
     return answer as Promise<(Uint8Array | null)[]>;
   }
 
@@ -334,6 +382,23 @@ export class MachineHost {
       next.catch(() => {}); // avoids an unhandled rejection; the loop's `await next` still throws the error
       yield block;
     }
+  }
+
+  /**
+   * Freezes the state after all earlier `apply` calls, for a snapshot during which `apply` may be called. Resolves with
+   * null if the state cannot be frozen. A code upgrade, or the start of another snapshot, releases the frozen state.
+   * @param reusable - The packed hashes of the pieces that the scribes have. The slices omit the bytes of those pieces.
+   */
+  async freeze(reusable: Uint8Array): Promise<FrozenLiveState | null> {
+    const freezeRun = this.#nextRun++;
+    const index = (await this.#run({ kind: 'freeze', run: freezeRun, reusable })) as number | null;
+    if (index === null) return null;
+    return {
+      index,
+      slice: (millis) => this.#run({ kind: 'slice', run: this.#nextRun++, freezeRun, millis }) as Promise<SliceOutcome>,
+      // An error means that the thread has ended, and its frozen state with it.
+      release: () => void this.#run({ kind: 'release', run: this.#nextRun++, freezeRun }).catch(() => {}),
+    };
   }
 
   /**
@@ -389,27 +454,44 @@ export class MachineHost {
       if (!standIns.some((standIn) => standIn.index === index)) standIns.push({ ...command, index });
       throw new ScriptoriumError('STATE_MACHINE_FAILED', `entry ${index} requires replaying the log with ${code.file}`);
     }
-    if (!isSameCode(this.#loaded, code)) await this.replace(code, index, isNamingCommand(command));
+    if (!isSameCode(this.#loaded, code)) await this.replace(code, index, isNamingCommand(command), command.to);
+    else this.announceCode(command.to);
     this.#runningCode.replaced(command.to);
+  }
+
+  /** Tells the state machine that the log names `code` for the following entries, without loading that code. */
+  announceCode({ hash }: MachineCode): void {
+    this.#loggedCodes.push(hash);
   }
 
   /**
    * Loads a new instance of `code` and passes the current state to it, even if the same code already runs. Rejects with
    * CODE_MISSING, RESOURCE_EXHAUSTED or STATE_MACHINE_FAILED.
    * @param isFirst - True if no command has been applied yet. The new instance then keeps its own initial state.
+   * @param logged - The code that the log names from now on. Leave it out in a dry run.
    */
-  async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
+  async replace(code: MachineCode, index: number, isFirst = false, logged?: MachineCode): Promise<void> {
     const program = await this.library.programOf(code);
     const { services } = this.#options;
     const from = { file: this.code.file, hash: this.code.hash };
     const loading = { program, home: this.library.home.href, services, isFirst, from, name: this.#name };
-    const outcome = await this.#run({ kind: 'codeUpgrade', run: this.#nextRun++, index, ...loading });
-    const { refusal, name, canSnapshot, requiredServices } = outcome as LoadOutcome;
+    const outcome = await this.#run({
+      kind: 'codeUpgrade',
+      run: this.#nextRun++,
+      index,
+      logged: logged?.hash,
+      ...loading,
+    });
+    const { refusal, name, canSnapshot, hasDigest, requiredServices } = outcome as LoadOutcome;
     if (areOtherMachines(name, this.#name)) throw logIsForOtherMachine(String(name), this.machineName);
-    // After a shortage, the code is not to blame. But this thread may never load it, so the caller needs a new host.
-    throwIfShortage(`${describeCode(code)} cannot be loaded`, refusal);
-    if (refusal !== null)
-      throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
+    if (refusal !== null) {
+      const reason = judgeFailedLoad(code, refusal);
+      // After a shortage, the code is not to blame. But this thread may never load it, so the caller needs a new host.
+      throwIfShortage(`${describeCode(code)} cannot be loaded`, reason);
+      throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${reason}`);
+    }
+    forgetFailedLoads(code);
+    this.hasDigest = hasDigest;
     this.#canSnapshot = canSnapshot;
     this.requiredServices = requiredServices;
     this.settings = decodeSettings(settingsTextOf(program));
@@ -436,6 +518,11 @@ export class MachineHost {
     const stateHash = (await this.#run({ kind: 'stateHash', run: this.#nextRun++ })) as StateHash;
     this.#keep(stateHash);
     return stateHash;
+  }
+
+  /** Resolves with the bounds of the state after all earlier `apply` calls. */
+  async measureBounds(nowMillis: number): Promise<StateBounds> {
+    return (await this.#run({ kind: 'bounds', run: this.#nextRun++, nowMillis })) as StateBounds;
   }
 
   #keep(stateHash: StateHash): void {
@@ -467,8 +554,7 @@ export class MachineHost {
     if (queries.length === 0) return [];
     try {
       const task: ReadTask = { kind: 'read', run: this.#nextRun++, minimumIndex: this.#sentIndex, queries };
-      const flat = flattenRead(task);
-      const { bytes: section, count, thrown } = (await this.#run(task, [flat[0]], flat)) as ReadOutcome;
+      const { bytes: section, count, thrown } = (await this.#run(task, [], flattenRead(task))) as ReadOutcome;
       if (queries[0] !== EMPTY_QUERY) for (const error of thrown) this.#options.threw?.(error);
       return decodeResults(Buffer.from(section.buffer), count).map(({ failed, bytes }) =>
         failed ? decodeThrown(bytes) : bytes,
@@ -503,7 +589,12 @@ export class MachineHost {
     const refusal = this.#refusal;
     if (refusal !== null) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
-      this.#thread.post(flat ?? (task as Task), transfer);
+      const message = flat === undefined ? (task as Task) : packTask(flat, this.#staging.tasks);
+      this.#thread.post(
+        this.#loggedCodes.length > 0 ? { loggedCodes: this.#loggedCodes.splice(0), task: message } : message,
+        Array.isArray(message) ? [message[1]] : transfer,
+        this.#pending.length === 0,
+      );
       if (this.#pending.push({ task, resolve, reject }) === 1) this.#progress();
     });
   }
@@ -517,8 +608,9 @@ export class MachineHost {
   #replied(reply: Reply): void {
     if ('error' in reply) {
       // The thread is still alive, but its state cannot be trusted.
-      if (this.#code === null) this.#died(reply.error);
-      else this.#thread.terminate(reply.error);
+      if (this.#code !== null) this.#thread.terminate(reply.error);
+      else if (this.#closed === null)
+        void this.#cannotLoad('STATE_MACHINE_FAILED', judgeFailedLoad(this.library.own, reasonOf(reply.error)));
       return;
     }
     const run = Array.isArray(reply) ? null : reply.run;
@@ -543,14 +635,15 @@ export class MachineHost {
     }
     if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
     this.observer?.applied(reports);
-    return unflattenResults(results);
+    return unflattenResults(results, this.#staging.results);
   }
 
   async #load(): Promise<void> {
-    const { services, isCopy = false, isBackground = false } = this.#options;
+    const { services, memoryBytes, isCopy = false, isBackground = false } = this.#options;
     const { own, home } = this.library;
     try {
-      const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
+      const staging = { tasks: this.#staging.tasks.memory, results: this.#staging.results.memory };
+      const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory, staging };
       const code = { program: await this.library.programOf(own), home: home.href, services };
       const loaded = await this.#run({
         kind: 'load',
@@ -558,10 +651,13 @@ export class MachineHost {
         ...code,
         isCopy,
         isBackground,
+        memoryBytes,
         ...shared,
       });
-      const { refusal, name, canSnapshot, requiredServices } = loaded as LoadOutcome;
-      if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
+      const { refusal, name, canSnapshot, hasDigest, requiredServices } = loaded as LoadOutcome;
+      if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', judgeFailedLoad(own, refusal));
+      forgetFailedLoads(own);
+      this.hasDigest = hasDigest;
       this.#canSnapshot = canSnapshot;
       this.requiredServices = requiredServices;
       this.settings = decodeSettings(settingsTextOf(code.program));

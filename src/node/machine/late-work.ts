@@ -3,7 +3,7 @@
  * has returned would run at different points of the log on different workers, and their states would diverge.
  */
 
-const TIMERS = ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask'] as const;
+export const TIMERS = ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask'] as const;
 
 const ORIGINALS = TIMERS.map((name) => [name, globalThis[name]] as const);
 
@@ -15,9 +15,12 @@ export function allowLateWork(): void {
 /** Replaces the timer functions with functions that throw. */
 export function forbidLateWork(): void {
   for (const name of TIMERS) {
-    const forbidden = (): never => {
-      throw new Error(`${name} is not available in a state machine: nothing may run after apply has returned`);
-    };
+    const forbidden = (): never => refuseLateWork(name);
     Object.defineProperty(globalThis, name, { value: forbidden, configurable: true });
   }
+}
+
+/** Throws the error for a call of the timer function `name`. */
+export function refuseLateWork(name: string): never {
+  throw new Error(`${name} is not available in a state machine: nothing may run after apply has returned`);
 }

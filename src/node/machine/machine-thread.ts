@@ -1,32 +1,25 @@
 /**
- * Starts and stops the state machine's thread for `MachineHost`. The thread belongs to a pool (piscina) of size one.
- * A dead thread is not replaced, because its state is lost. This class reports the death instead. The pool runs
- * only one job, which hands the thread a message port. All tasks for the state machine then go through that port, in
- * order, and not through the pool.
+ * Starts and stops the state machine's thread for `MachineHost`. The thread belongs to a pool of size one
+ * (thread-pool.ts). A dead thread is not replaced, because its state is lost. This class reports the death instead. The
+ * pool's last job hands the thread a message port. All tasks for the state machine then go through that port, in order,
+ * and not through the pool.
  */
-import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
-import { Piscina } from 'piscina';
+import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import type { Piscina } from 'piscina';
 import { releaseFreedMemory } from '../../base/addon/addon.ts';
-import type { FlatTask } from './flat-messages.ts';
-import { type Mailbox, send } from './mailbox.ts';
+import { expectTransfers } from '../../base/staging-buffer.ts';
+import type { PackedTask } from './flat-messages.ts';
+import { MAILBOX_WORDS, type Mailbox, send } from './mailbox.ts';
 import type { MemoryGauge } from './memory/memory-gauge.ts';
-import type { Reply, Task } from './tasks.ts';
-
-/**
- * The size of V8's young generation. Node's default of 48 MiB is too large: if the state's values have a few KiB each,
- * one garbage collection then takes up to 40 ms.
- */
-const YOUNG_GENERATION_MEBIBYTES = 12;
+import type { Reply, Task, TaskAfterCodes } from './tasks.ts';
+import { openPool, type PoolOptions } from './thread-pool.ts';
 
 /** The threads of this process that hold a temporary second copy of a state, for example to verify a snapshot. */
 const copies = new Set<MachineThread>();
 
-export interface MachineThreadOptions {
+export interface MachineThreadOptions extends PoolOptions {
   readonly gauge: MemoryGauge;
   readonly isCopy: boolean;
-  readonly resourceLimits?: ResourceLimits;
-  /** Flags of Node.js for the thread. Default: those of the process. */
-  readonly execArgv?: readonly string[] | undefined;
   replied(reply: Reply): void;
   /** Called when the thread has died and its state is lost. */
   died(cause: unknown): void;
@@ -40,20 +33,13 @@ export class MachineThread {
   #stopping: Promise<void> | null = null;
 
   constructor({ gauge, isCopy, resourceLimits, execArgv, replied, died }: MachineThreadOptions) {
+    expectTransfers();
     this.#gauge = gauge;
-    const sent = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-    this.#pool = new Piscina({
-      filename: new URL('./thread.js', import.meta.url).href,
-      minThreads: 1,
-      maxThreads: 1,
-      atomics: 'disabled', // the thread does its own `Atomics.wait` (mailbox.ts)
-      recordTiming: false,
-      ...(execArgv && { execArgv: [...execArgv] }),
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MEBIBYTES, ...resourceLimits },
-    });
+    const words = new Int32Array(new SharedArrayBuffer(MAILBOX_WORDS * Int32Array.BYTES_PER_ELEMENT));
+    this.#pool = openPool({ resourceLimits, execArgv });
     if (isCopy) copies.add(this);
     const { port1: port, port2 } = new MessageChannel();
-    this.#mailbox = { port, sent };
+    this.#mailbox = { port, words };
     port.on('message', replied);
     // When the thread dies, the port closes before the pool reports the death. Keep the process alive until the report.
     port.on('close', () => {
@@ -66,19 +52,19 @@ export class MachineThread {
         replied(last.message);
       died(cause);
     };
-    this.#pool.on('workerCreate', () => this.#watch());
-    this.#pool.on('workerDestroy', () => {
-      // Keep the pool from starting another thread. If that start failed, the pool would throw an uncaught exception.
-      this.#pool.options.minThreads = 0;
-      report(this.#cause);
-    });
-    this.#pool.on('error', () => {}); // ignored: the 'workerDestroy' handler reports why a thread died
-    this.#pool.run({ port: port2, sent } satisfies Mailbox, { transferList: [port2] }).catch(report);
+    this.#watch();
+    this.#pool.on('workerDestroy', () => report(this.#cause));
+    this.#pool.run({ port: port2, words } satisfies Mailbox, { transferList: [port2] }).catch(report);
   }
 
-  post(task: Task | FlatTask, transfer: readonly (ArrayBuffer | MessagePort)[]): void {
+  /** @param isIdle - True if the thread has answered all earlier tasks. */
+  post(
+    task: Task | PackedTask | TaskAfterCodes,
+    transfer: readonly (ArrayBuffer | MessagePort)[],
+    isIdle: boolean,
+  ): void {
     this.#gauge.publishHostUse(copies.size > 0);
-    send(this.#mailbox, task, transfer);
+    send(this.#mailbox, task, transfer, isIdle);
   }
 
   /** Sets whether the thread keeps the process alive. It should do so only while it is busy. */

@@ -45,8 +45,13 @@ export class ResultWriter {
 
   /** Records what the state machine returned. */
   returned(result: unknown): void {
-    if (result === undefined) this.#append(0, EMPTY);
-    else if (isResult(result)) this.#write(0, result);
+    if (result === undefined) {
+      this.#append(0, EMPTY);
+      return;
+    }
+    // The size is read only once, because V8 does not inline `byteLength`.
+    const length = types.isUint8Array(result) ? result.byteLength : Number.POSITIVE_INFINITY;
+    if (length <= MAX_RESULT_BYTES) this.#write(0, result as Uint8Array, length);
     else this.#fail(`the state machine returned ${describeWrong(result)}`);
   }
 
@@ -82,9 +87,9 @@ export class ResultWriter {
   }
 
   /** Returns the collected results in a buffer of exactly their size, ready to be moved to another thread. */
-  take(): Uint8Array<ArrayBuffer> {
-    const taken = Buffer.allocUnsafeSlow(this.#length);
-    this.#bytes.copy(taken, 0, 0, this.#length);
+  take(allocate: (length: number) => Buffer = Buffer.allocUnsafeSlow): Uint8Array<ArrayBuffer> {
+    const taken = allocate(this.#length) as Buffer<ArrayBuffer>;
+    taken.set(new Uint8Array(this.#bytes.buffer, 0, this.#length));
     this.#length = 0;
     if (this.#bytes.length > KEPT_BYTES) this.#resize(INITIAL_BYTES);
     return taken;
@@ -97,17 +102,15 @@ export class ResultWriter {
     );
   }
 
-  #write(failed: 0 | 1, bytes: Uint8Array): void {
-    const length = bytes.byteLength;
+  #write(failed: 0 | 1, bytes: Uint8Array, length = bytes.length): void {
     if (length > this.#space) this.#append(1, EMPTY);
     else {
       this.#space -= length;
-      this.#append(failed, bytes);
+      this.#append(failed, bytes, length);
     }
   }
 
-  #append(status: number, bytes: Uint8Array): void {
-    const length = bytes.byteLength;
+  #append(status: number, bytes: Uint8Array, length = bytes.length): void {
     const at = this.#length;
     const start = at + HEADER_BYTES;
     if (start + length > this.#bytes.length) this.#grow(start + length);

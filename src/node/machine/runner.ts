@@ -2,7 +2,8 @@
  * Calls the state machine for the tasks that its thread receives (see thread.ts): applies committed entries in order,
  * answers queries, and takes and restores snapshots.
  *
- * An error that a command throws becomes the result of that command (R33).
+ * An error that a command throws becomes the result of that command (R33), unless it is a failed allocation
+ * (failed-allocation.ts).
  *
  * Besides the state machine's state, the runner keeps replicated state of its own:
  * - The table of client sessions, which ensures that a call is applied only once, even if the client sends it twice.
@@ -23,16 +24,18 @@ import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeResults } from '../../wire/results.ts';
+import { encodeBlocks, PieceReader } from '../../wire/snapshot-format.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
 import type { BuiltInStateMachine } from './built-in-contract.ts';
 import type { CodeChange, EntryContext } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
+import { rethrowFailedAllocation } from './failed-allocation.ts';
+import type { FrozenPiece } from './frozen-state.ts';
 import { ResultWriter, textOf } from './result-writer.ts';
 import { Sessions, type Verdict } from './sessions.ts';
-import { encodeBlocks, PieceReader } from './snapshot-format.ts';
 import type { StateHash } from './state-hash.ts';
-import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Reports } from './tasks.ts';
+import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Reports, StateBounds } from './tasks.ts';
 import { ThrownErrors } from './thrown-errors.ts';
 
 /**
@@ -56,9 +59,18 @@ export function* machinePieces(blocks: Iterable<Uint8Array>): Generator<Uint8Arr
   yield* pieces.rest();
 }
 
+/** A `FrozenState` of the runner and its state machine together. The runner's own pieces are plain bytes. */
+export interface FrozenRunner {
+  /** The last entry that the frozen state includes. */
+  readonly index: number;
+  pieces(): Iterable<FrozenPiece | Uint8Array>;
+  release(): void;
+}
+
 export class Runner {
   #machine: BuiltInStateMachine;
   readonly #crashLocation: CrashLocation;
+  readonly #isCopy: boolean;
   readonly #results = new ResultWriter();
   readonly #thrown = new ThrownErrors();
   readonly #sessions = new Sessions();
@@ -75,7 +87,9 @@ export class Runner {
    */
   lastCommandIndex = 0;
 
-  constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation) {
+  /** @param isCopy - True for a temporary second copy of the state, which serves no clients. */
+  constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation, isCopy = false) {
+    this.#isCopy = isCopy;
     this.#machine = machine;
     this.#crashLocation = crashLocation;
   }
@@ -84,8 +98,8 @@ export class Runner {
     return this.#sessions.size;
   }
 
-  /** Applies the batches, which must directly follow the last applied entry. */
-  apply({ run, batches, bytes }: ApplyTask): ApplyOutcome {
+  /** Applies the batches, which must directly follow the last applied entry. `allocate` makes room for the results. */
+  apply({ run, batches, bytes }: ApplyTask, allocate?: (length: number) => Buffer): ApplyOutcome {
     const sectionBytes: (number | null)[] = [];
     let offset = 0;
     let stateHashes: StateHash[] | null = null;
@@ -106,6 +120,7 @@ export class Runner {
         this.#summed = before;
         this.#results.allow(MAX_BATCH_RESULTS_BYTES);
         this.#thrown.advance(batch.timestampMillis);
+        this.#sessions.nowMillis = batch.timestampMillis;
         this.#applySection(run, batch, bytes.subarray(offset, offset + batch.sectionBytes));
         this.#sumUpTo(this.#results.byteLength);
         if (!batch.wantsResults) this.#results.cut(before);
@@ -120,7 +135,7 @@ export class Runner {
     }
     this.#crashLocation.end();
     const reports = this.reports();
-    return { bytes: this.#results.take(), sectionBytes, stateHashes, thrown: this.#thrown.take(), reports };
+    return { bytes: this.#results.take(allocate), sectionBytes, stateHashes, thrown: this.#thrown.take(), reports };
   }
 
   /**
@@ -144,6 +159,20 @@ export class Runner {
       return this.#machine.report?.() ?? null;
     } catch (error) {
       return textOf(error);
+    }
+  }
+
+  deferredHeapBytes(): number {
+    return this.#machine.deferredHeapBytes?.() ?? 0;
+  }
+
+  measureBounds(nowMillis: number): StateBounds {
+    const ofKernel = this.#sessions.measureBounds(nowMillis);
+    try {
+      // Cloning here turns a result that cannot be sent to the worker's thread into an error of the state machine.
+      return { ofKernel, ofMachine: structuredClone(this.#machine.measureBounds?.(nowMillis) ?? []) };
+    } catch (error) {
+      return { ofKernel, ofMachine: textOf(error) };
     }
   }
 
@@ -176,14 +205,41 @@ export class Runner {
   *#pieces(): Generator<Uint8Array, void> {
     assert(this.#machine.snapshot !== undefined, 'only a state machine with `snapshot` is asked for one');
     yield* this.#sessions.snapshot();
+    yield this.#encodeChecksum();
+    yield* this.#machine.snapshot();
+  }
+
+  /**
+   * Freezes the sessions, the checksum and the machine's state, all at the last applied entry. The pieces are in the
+   * same order as those of `snapshot`. Returns null if the machine cannot freeze its state.
+   */
+  freeze(): FrozenRunner | null {
+    const machine = this.#machine.freeze?.() ?? null;
+    if (machine === null) return null;
+    const sessions = this.#sessions.freeze();
+    const checksum = this.#encodeChecksum();
+    return {
+      index: this.#appliedIndex,
+      *pieces() {
+        yield* sessions.pieces();
+        yield checksum;
+        yield* machine.pieces();
+      },
+      release() {
+        sessions.release();
+        machine.release();
+      },
+    };
+  }
+
+  #encodeChecksum(): Uint8Array {
     const checksum = new ByteWriter(14);
     checksum.u32(this.#checksum);
     if (this.nodeMajor > 0) {
       checksum.u16(this.nodeMajor);
       checksum.u64(this.lastCommandIndex);
     }
-    yield checksum.written();
-    yield* this.#machine.snapshot();
+    return checksum.written();
   }
 
   /**
@@ -228,11 +284,16 @@ export class Runner {
     this.#machine = machine;
   }
 
+  codeLogged(hash: string): void {
+    this.#machine.codeLogged?.(hash);
+  }
+
   /** Returns the machine's digest. If `digest` throws, returns a fixed text, as errors may differ between workers. */
   #digest(): string {
     try {
       return String(this.#machine.digest?.()).slice(0, MAX_DIGEST_CHARACTERS);
-    } catch {
+    } catch (error) {
+      rethrowFailedAllocation(error);
       return '`digest` has thrown';
     }
   }
@@ -242,6 +303,7 @@ export class Runner {
     const { firstIndex, term, timestampMillis, count, skipped } = batch;
     const { buffer, byteOffset } = section; // views are made by hand below, because `subarray` is slower
     const end = firstIndex + count;
+    const isReported = batch.wantsResults && !this.#isCopy;
     let index = firstIndex;
     let offset = 0;
     while (index < end && offset < section.length) {
@@ -254,13 +316,9 @@ export class Runner {
         const outOfLineValue = outOfLineValueAt(section, offset);
         offset += ENTRY_HEADER_BYTES + entryLength(section, offset);
         if (verdict !== 'apply') continue;
-        if (skipped?.includes(index) === true) this.#skip(new Entry(index, term, timestampMillis));
-        else
-          this.#apply(
-            run,
-            new Uint8Array(buffer, byteOffset + start, offset - start),
-            new Entry(index, term, timestampMillis, outOfLineValue),
-          );
+        const command = new Uint8Array(buffer, byteOffset + start, offset - start);
+        if (skipped?.includes(index) === true) this.#skip(command, new Entry(index, term, timestampMillis));
+        else this.#apply(run, command, new Entry(index, term, timestampMillis, outOfLineValue, isReported));
       }
       if (header === null) continue;
       if (verdict === 'apply')
@@ -287,8 +345,8 @@ export class Runner {
     return { firstIndex: index, count: 1, results: SESSION_OPENED };
   }
 
-  #skip(context: EntryContext): void {
-    this.#machine.skipped?.(context);
+  #skip(command: Uint8Array, context: EntryContext): void {
+    this.#machine.skipped?.(context, command);
     this.#results.threw(SKIPPED);
   }
 
@@ -299,6 +357,7 @@ export class Runner {
     try {
       result = this.#machine.apply(command, context);
     } catch (error) {
+      rethrowFailedAllocation(error);
       this.#results.threw(error);
       this.#sumInstead(before, `thrown ${codeOfThrown(error)}`);
       this.#thrown.note(error, context.index);

@@ -7,11 +7,13 @@
  * of its commands. If the client sends a call again, it gets that answer, and the call is not applied again (C01).
  */
 
+import type { Bound } from '../../base/alarms/bounds.ts';
+import { RecentCount } from '../../base/alarms/recent-count.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { withoutLargeResults } from '../../wire/results.ts';
-import type { PieceReader } from './snapshot-format.ts';
+import type { PieceReader } from '../../wire/snapshot-format.ts';
 
 /** Maximum number of sessions. */
 export const MAX_SESSIONS = 65_536;
@@ -22,6 +24,11 @@ export const MAX_SESSIONS = 65_536;
  * machine. If results counted, two versions could forget different sessions while applying the same log.
  */
 const MAX_TABLE_BYTES = 64 * 1024 * 1024;
+/**
+ * A client opens a new session after it has been idle for this long (src/node/client/proposer.ts). Forgetting an older
+ * session does no harm, so only the sessions that were used within this time count for the bound `sessions`.
+ */
+const ACTIVE_MILLIS = 600_000;
 /** The estimated memory of an answer without its results. */
 const ANSWER_BYTES = 200;
 /** The memory of one element of `Session.answers`, whether or not the element holds an answer. */
@@ -47,10 +54,12 @@ export interface KeptAnswer {
   /** Number of log entries of the call. */
   readonly count: number;
   /** The encoded results of the call; null if they were dropped to save memory. */
-  results: Uint8Array | null;
+  readonly results: Uint8Array | null;
 }
 
 interface Session {
+  /** The log index of the entry that opened the session. */
+  readonly id: number;
   /**
    * A random number that the client chooses, and sends with each call. Two clusters may give out the same session id,
    * and the key tells such sessions apart.
@@ -61,6 +70,16 @@ interface Session {
   /** The answer to call `base + i` is at position i. Using a Map would cost more time than applying a small command. */
   answers: (KeptAnswer | undefined)[];
   base: number;
+  /** The timestamp of the session's last entry; 0 if unknown. Not replicated, and not stored in snapshots. */
+  usedMillis: number;
+}
+
+/** The session table as it was at one moment. */
+interface FrozenSessions {
+  /** Yields what `Sessions.snapshot` would have yielded at that moment. Throws if it notices a later change. */
+  pieces(): Generator<Uint8Array, void>;
+  /** Ends the copying on write. It may be called more than once. */
+  release(): void;
 }
 
 /**
@@ -77,19 +96,38 @@ const NO_ANSWER: KeptAnswer = { firstIndex: 0, count: 0, results: null };
 const NO_BYTES = new Uint8Array(0);
 
 export class Sessions {
-  /** The sessions by id, least recently used first. The id is the log index of the entry that opened the session. */
+  /** The sessions by id, least recently used first. */
   readonly #sessions = new Map<number, Session>();
   #lastUsed: Session | null = null;
+  /** While the table is frozen: for each session that has changed since, a copy from before the change. */
+  #preserved: Map<Session, Session> | null = null;
   #tableBytes = 0;
   #resultsBytes = 0;
   #lastKept: Uint8Array = NO_BYTES;
+  readonly #active = new RecentCount(ACTIVE_MILLIS);
+  /** The timestamp of the entries that are being applied. Only `measureBounds` depends on it. */
+  nowMillis = 0;
 
   get size(): number {
     return this.#sessions.size;
   }
 
+  measureBounds(nowMillis: number): readonly Bound[] {
+    return [
+      {
+        name: 'sessions',
+        counts: 'sessions that clients have used within ten minutes',
+        used: this.#active.at(nowMillis),
+        limit: MAX_SESSIONS,
+        whenFull: 'sessions that are still in use are forgotten, and their next call fails with SESSION_EXPIRED',
+        remedy: 'share one client within each process, and do not connect anew for each request',
+      },
+    ];
+  }
+
   open(index: number, key: number): void {
-    this.#sessions.set(index, { key, firstOpen: 1, answers: [], base: 1 });
+    this.#sessions.set(index, { id: index, key, firstOpen: 1, answers: [], base: 1, usedMillis: this.nowMillis });
+    this.#active.add(this.nowMillis);
     this.#lastUsed = null;
     this.#shrink();
   }
@@ -102,6 +140,10 @@ export class Sessions {
       this.#lastUsed = session;
       this.#sessions.delete(number);
       this.#sessions.set(number, session);
+    }
+    if (session.usedMillis !== this.nowMillis) {
+      this.#active.move(session.usedMillis, this.nowMillis);
+      session.usedMillis = this.nowMillis;
     }
     if (sequence < session.firstOpen) return NO_ANSWER;
     const answer = session.answers[sequence - session.base];
@@ -126,21 +168,33 @@ export class Sessions {
 
   /** Yields the table in pieces: the number of sessions, then each session, followed by its answers. */
   *snapshot(): Generator<Uint8Array, void> {
-    const size = new ByteWriter(4);
-    size.u32(this.#sessions.size);
-    yield size.written();
-    for (const [number, { key, firstOpen, base, answers }] of this.#sessions) {
-      const head = new ByteWriter(32);
-      head.u64(number);
-      head.u32(key);
-      head.u64(firstOpen);
-      head.u64(base);
-      head.u32(answers.filter((answer) => answer !== undefined).length);
-      yield head.written();
-      for (const [position, answer] of answers.entries()) {
-        if (answer !== undefined) yield encodeAnswer(position, answer);
+    yield encodeSize(this.#sessions.size);
+    for (const session of this.#sessions.values()) yield* encodeSession(session);
+  }
+
+  /** Keeps the table readable as it is now, while calls go on. A session is copied just before its next change. */
+  freeze(): FrozenSessions {
+    const preserved = new Map<Session, Session>();
+    const sessions = [...this.#sessions.values()];
+    const bytes = this.#tableBytes + this.#resultsBytes;
+    this.#preserved = preserved;
+    const release = (): void => {
+      if (this.#preserved === preserved) this.#preserved = null;
+      preserved.clear();
+    };
+    function* pieces(): Generator<Uint8Array, void> {
+      let encodedBytes = 0;
+      yield encodeSize(sessions.length);
+      for (const session of sessions) {
+        // Calls may change the session between two of its pieces, so an unchanged session is copied too.
+        const frozen = preserved.get(session) ?? copyOf(session);
+        encodedBytes += memoryOf(frozen);
+        yield* encodeSession(frozen);
       }
+      release();
+      if (encodedBytes !== bytes) throw new Error('the frozen session table has changed');
     }
+    return { pieces, release };
   }
 
   /** Fills an empty table from the pieces that `snapshot` has yielded. Throws if they do not form a valid table. */
@@ -150,7 +204,8 @@ export class Sessions {
     while (this.#sessions.size < count) {
       const head = next();
       const number = head.u64();
-      const session: Session = { key: head.u32(), firstOpen: head.u64(), base: head.u64(), answers: [] };
+      const fields = { key: head.u32(), firstOpen: head.u64() };
+      const session: Session = { id: number, ...fields, answers: [], base: head.u64(), usedMillis: 0 };
       if (count > MAX_SESSIONS || this.#sessions.has(number) || session.base > session.firstOpen) throw damaged();
       this.#sessions.set(number, session);
       for (let left = head.u32(); left > 0; left--) {
@@ -163,7 +218,13 @@ export class Sessions {
     }
   }
 
+  /** Must be called before every change of a session's replicated fields. */
+  #preserve(session: Session): void {
+    if (this.#preserved?.has(session) === false) this.#preserved.set(session, copyOf(session));
+  }
+
   #add(session: Session, position: number, answer: KeptAnswer): void {
+    this.#preserve(session);
     this.#tableBytes += ANSWER_BYTES + SLOT_BYTES * Math.max(0, position + 1 - session.answers.length);
     while (session.answers.length < position) session.answers.push(undefined);
     session.answers[position] = answer;
@@ -186,17 +247,19 @@ export class Sessions {
       const [oldest, session] = this.#sessions.entries().next().value as [number, Session];
       this.#forget(session, Number.POSITIVE_INFINITY);
       this.#sessions.delete(oldest);
+      this.#active.remove(session.usedMillis);
       this.#lastUsed = null;
     }
   }
 
   /** Drops results until a quarter of MAX_RESULTS_BYTES is free, so that this scan is seldom needed. */
   #dropResults(): void {
-    for (const { answers } of this.#sessions.values()) {
-      for (const answer of answers) {
+    for (const session of this.#sessions.values()) {
+      for (const [position, answer] of session.answers.entries()) {
         if (answer === undefined || answer.results === null) continue;
+        this.#preserve(session);
         this.#resultsBytes -= answer.results.length;
-        answer.results = null;
+        session.answers[position] = { firstIndex: answer.firstIndex, count: answer.count, results: null };
         if (this.#resultsBytes <= (MAX_RESULTS_BYTES * 3) / 4) return;
       }
     }
@@ -205,6 +268,7 @@ export class Sessions {
   /** Forgets the answers to all calls before `firstOpen`. */
   #forget(session: Session, firstOpen: number): void {
     if (firstOpen <= session.firstOpen) return;
+    this.#preserve(session);
     const { answers, base } = session;
     const end = Math.min(firstOpen - base, answers.length);
     for (let position = session.firstOpen - base; position < end; position++) {
@@ -219,6 +283,34 @@ export class Sessions {
     session.answers = answers.slice(end);
     this.#tableBytes -= SLOT_BYTES * end;
     session.base = end < answers.length ? base + end : firstOpen;
+  }
+}
+
+const copyOf = (session: Session): Session => ({ ...session, answers: session.answers.slice() });
+
+/** Returns what the session counts towards the table's memory and the size of all kept results. */
+function memoryOf({ answers }: Session): number {
+  let bytes = SLOT_BYTES * answers.length;
+  for (const answer of answers) if (answer !== undefined) bytes += ANSWER_BYTES + (answer.results?.length ?? 0);
+  return bytes;
+}
+
+function encodeSize(sessions: number): Uint8Array {
+  const size = new ByteWriter(4);
+  size.u32(sessions);
+  return size.written();
+}
+
+function* encodeSession({ id, key, firstOpen, base, answers }: Session): Generator<Uint8Array, void> {
+  const head = new ByteWriter(32);
+  head.u64(id);
+  head.u32(key);
+  head.u64(firstOpen);
+  head.u64(base);
+  head.u32(answers.filter((answer) => answer !== undefined).length);
+  yield head.written();
+  for (const [position, answer] of answers.entries()) {
+    if (answer !== undefined) yield encodeAnswer(position, answer);
   }
 }
 

@@ -3,8 +3,11 @@
  * the thread sends one reply to each. The field `run` is the task's number, counted from 1, which identifies the task
  * in its reply and after a crash. Buffers in these messages are transferred to the other thread, not copied.
  */
+import type { Bound } from '../../base/alarms/bounds.ts';
+import type { Parcel } from '../../base/staging-buffer.ts';
 import type { Batch, Configuration, MachineCode, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
+import type { PieceHash } from '../../wire/snapshot-index.ts';
 import type { BlockSource } from './block-feed.ts';
 import { nodeMajorIn, type Program } from './code.ts';
 import type { StateHash } from './state-hash.ts';
@@ -82,10 +85,14 @@ export interface LoadTask {
   readonly isCopy: boolean;
   /** Run the thread at a lower CPU priority than the rest of the process. */
   readonly isBackground: boolean;
+  /** The memory quota of a shard's state. */
+  readonly memoryBytes?: number | undefined;
   /** Shared memory where the thread records which command or query it is working on. */
   readonly crashLocation: SharedArrayBuffer;
   /** Shared memory where the thread publishes how much memory the state needs (`MemoryGauge`). */
   readonly gauge: SharedArrayBuffer;
+  /** The memory of the two `StagingBuffer`s that carry tasks to the thread, and the results of commands back. */
+  readonly staging: { readonly tasks: SharedArrayBuffer; readonly results: SharedArrayBuffer };
 }
 
 export interface ApplyTask {
@@ -111,6 +118,32 @@ export interface SnapshotTask {
   readonly firstRun: number;
 }
 
+/** Freezes the state (frozen-state.ts). Its outcome is the index of the frozen state, or null if it cannot be frozen. */
+export interface FreezeTask {
+  readonly kind: 'freeze';
+  readonly run: number;
+  /** The packed hashes of the pieces that the scribes have already. */
+  readonly reusable: Uint8Array;
+}
+
+/** Asks for the next slice of a frozen state's snapshot (slicer.ts). Its outcome is a `SliceOutcome`. */
+export interface SliceTask {
+  readonly kind: 'slice';
+  readonly run: number;
+  /** The number of the `FreezeTask`. */
+  readonly freezeRun: number;
+  /** How long the thread may work on the slice. */
+  readonly millis: number;
+}
+
+/** Releases a frozen state whose remaining slices are not needed. */
+interface ReleaseTask {
+  readonly kind: 'release';
+  readonly run: number;
+  /** The number of the `FreezeTask`. */
+  readonly freezeRun: number;
+}
+
 export interface RestoreTask {
   readonly kind: 'restore';
   readonly run: number;
@@ -134,6 +167,18 @@ export interface CodeUpgradeTask {
   readonly from: MachineCode;
   /** The `name` of the state machine that has run so far; null if it has none. */
   readonly name: string | null;
+  /** The hash of the code that the log names from now on. Undefined if the log has no such upgrade, as in a dry run. */
+  readonly logged: string | undefined;
+}
+
+/**
+ * A task, and the hashes of the code that the log has named since the previous task. The log often names the code that
+ * is loaded already. There is then no `CodeUpgradeTask` that could carry the hash.
+ */
+export interface TaskAfterCodes {
+  readonly loggedCodes: readonly string[];
+  /** A `Task`, or a `PackedTask`. */
+  readonly task: unknown;
 }
 
 /** Asks for a garbage collection, after which the thread updates its `gauge` with the memory that the state needs. */
@@ -148,15 +193,26 @@ interface InspectTask {
   readonly run: number;
 }
 
+/** Asks for the `StateBounds` at the time `nowMillis` of the log's clock. */
+interface BoundsTask {
+  readonly kind: 'bounds';
+  readonly run: number;
+  readonly nowMillis: number;
+}
+
 export type Task =
   | LoadTask
   | ApplyTask
   | ReadTask
   | SnapshotTask
+  | FreezeTask
+  | SliceTask
+  | ReleaseTask
   | RestoreTask
   | CodeUpgradeTask
   | CollectTask
-  | InspectTask;
+  | InspectTask
+  | BoundsTask;
 
 /**
  * What the state machine reports to its services: the result of `StateMachine.report`. Null if there is no report. A
@@ -164,9 +220,17 @@ export type Task =
  */
 export type Reports = Readonly<Record<string, unknown>> | string | null;
 
+/** The bounds of the replicated state. */
+export interface StateBounds {
+  /** The bounds of the session table. */
+  readonly ofKernel: readonly Bound[];
+  /** The unchecked result of `StateMachine.measureBounds`. A string is the text of the error that the method threw. */
+  readonly ofMachine: readonly Bound[] | string;
+}
+
 /** An `ApplyOutcome` as a flat array, which is cheaper to send to the host. See flat-messages.ts. */
 export type FlatResults = [
-  bytes: ArrayBuffer,
+  bytes: Parcel,
   stateHashes: readonly StateHash[] | null,
   thrown: readonly ThrownError[] | null,
   reports: Reports,
@@ -190,12 +254,13 @@ export interface LoadOutcome {
   /** The state machine's `name`. Null if it has none, or could not be created. */
   readonly name: string | null;
   readonly canSnapshot: boolean;
+  readonly hasDigest: boolean;
   readonly requiredServices: readonly string[];
 }
 
 /** `bytes` holds the results of all batches. `sectionBytes` has the size of each batch's results, or null if none. */
 export interface ApplyOutcome {
-  readonly bytes: Uint8Array<ArrayBuffer>;
+  readonly bytes: Uint8Array;
   readonly sectionBytes: readonly (number | null)[];
   /** The state hash after each batch that has `nodeMajor`, oldest first. Null if there was no such batch. */
   readonly stateHashes: readonly StateHash[] | null;
@@ -212,6 +277,29 @@ export interface ReadOutcome {
 
 /** The next block of a snapshot, which is null after the last block, or the reason why the snapshot has failed. */
 export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null } | { readonly failure: string };
+
+/** Some consecutive pieces of a frozen state's snapshot. */
+export interface Slice {
+  readonly kind: 'slice';
+  readonly hashes: readonly PieceHash[];
+  /** For each piece, the number of its bytes in `buffer`; null if the scribes have the piece already. */
+  readonly lengths: readonly (number | null)[];
+  readonly buffer: ArrayBuffer;
+  readonly isLast: boolean;
+  /** How long the thread has worked on the slice. */
+  readonly workMillis: number;
+}
+
+/**
+ * A slice, or the reason why no further slice comes:
+ * - `interrupted`: a code upgrade or another snapshot has released the frozen state.
+ * - `faulty`: the frozen state cannot be encoded, or has failed its check.
+ * - `noMemory`: an allocation has failed.
+ */
+export type SliceOutcome =
+  | Slice
+  | { readonly kind: 'interrupted' }
+  | { readonly kind: 'faulty' | 'noMemory'; readonly reason: string };
 
 /**
  * A query with which the worker verifies snapshots, by comparing the answers of the original and the restored state.

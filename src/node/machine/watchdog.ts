@@ -15,18 +15,20 @@ export class Watchdog {
    * @param deadlineMillis How long the state machine may go without progress.
    * @param place Returns a text that identifies the running command. A change of that text counts as progress.
    * @param expired Called when the deadline has passed without progress.
+   * @param timeLimits Returns how many times `deadlineMillis` the work at the present place may take.
    */
-  constructor(deadlineMillis: number, place: () => string, expired: () => void) {
+  constructor(deadlineMillis: number, place: () => string, expired: () => void, timeLimits = () => 1) {
     let before = '';
     this.#timer = setTimeout(() => {
       this.#isSet = this.#busy;
       if (!this.#busy) return;
+      const allowedHalves = 2 * timeLimits(); // read first, so that it is never that of a later place
       const now = place();
       this.#quietHalves = now === before && !this.#hasProgressed ? this.#quietHalves + 1 : 0;
       this.#hasProgressed = false;
       before = now;
       this.#timer.refresh();
-      if (this.#quietHalves === 2) expired();
+      if (this.#quietHalves === allowedHalves) expired();
     }, deadlineMillis / 2);
     this.#timer.unref();
   }

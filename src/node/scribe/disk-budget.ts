@@ -3,16 +3,37 @@
  * the journal keeps for reuse, and in a reserve file, which holds room for the snapshot and the compaction that
  * will free a full disk.
  *
- * The budget belongs to the scribe's host (host.ts), which owns the disk. The scribe's log (log.ts) uses the budget to
- * measure and to reserve space. It is the log that decides what to do about a shortage (retention/log-start.ts).
+ * The `DiskBudget` belongs to the scribe's host (host.ts), which owns the disk. Each shard's log (log.ts) measures and
+ * reserves space through its own `ShardBudget`. It is the log that decides what to do about a shortage
+ * (retention/log-start.ts). Shards must not count on the same free bytes. So each shard has its own reserve file, and
+ * declares what it needs for its next snapshot. The other shards do not see those bytes as free.
+ *
+ * While space is plentiful, the budget also lets the idle journal prepare segments in advance (decision 0161).
  */
 
 import type { Clock } from '../../base/clock.ts';
+import type { BlobDisk } from '../../storage/blobs/blob-files.ts';
 import type { BlobFolder } from '../../storage/blobs/folder.ts';
 import { freeBytes } from '../../storage/device.ts';
 import type { Journal } from '../../storage/journal.ts';
+import { defaultQuotaOf } from './retention/quota.ts';
 
 const POLL_MILLIS = 5000;
+/** An idle journal prepares this much. With the default settings, a log reuses its segments once it has that size. */
+const PREPARED_BYTES = 512 * 1024 * 1024;
+/** The prepared segments take at most this share of the disk's free space. */
+const PREPARED_SHARE = 1 / 16;
+/** A scribe prepares no further files until it has run this long, so that short-lived clusters do not pay for them. */
+const PREPARE_AFTER_MILLIS = 60_000;
+/** Free space counts as spare only beyond this many segments, which the journal and compaction need for their work. */
+const WORKING_SEGMENTS = 4;
+
+/** Returns the argument of `Journal.prepareWhileIdle` for a scribe that has run for `runningMillis`. */
+export function segmentsToPrepare({ freeBytes, segmentBytes, isFull }: DiskSpace, runningMillis: number): number {
+  if (isFull) return 0;
+  if (runningMillis < PREPARE_AFTER_MILLIS || !Number.isFinite(freeBytes)) return 1;
+  return Math.max(1, Math.floor(Math.min(PREPARED_BYTES, PREPARED_SHARE * freeBytes) / segmentBytes));
+}
 
 /** Polls the file system's free space in the background, so that no caller has to wait for a disk that hangs. */
 export class FreeSpaceMeter {
@@ -67,15 +88,44 @@ export interface DiskSpace {
   readonly isFull: boolean;
 }
 
-export class DiskBudget {
-  readonly #meter: FreeSpaceMeter;
-  readonly #journal: Pick<Journal, 'stats' | 'giveUpFreeSegments'>;
-  readonly #folder: Pick<BlobFolder, 'reserve' | 'reservedBytes'>;
+type Meter = Pick<FreeSpaceMeter, 'freeBytes' | 'read' | 'measure'>;
+type SegmentPool = Pick<Journal, 'stats' | 'prepareWhileIdle' | 'giveUpFreeSegments' | 'reclaim'>;
 
-  constructor(meter: FreeSpaceMeter, journal: Journal, folder: BlobFolder) {
+/** The free space of a disk, for all its shards. */
+export class DiskBudget {
+  readonly #meter: Meter;
+  readonly #journal: SegmentPool;
+  readonly #blobs: BlobDisk;
+  readonly #shards = new Map<number, ShardBudget>();
+
+  constructor(meter: Meter, journal: SegmentPool, blobs: BlobDisk) {
     this.#meter = meter;
     this.#journal = journal;
-    this.#folder = folder;
+    this.#blobs = blobs;
+    blobs.kept.spareBytes = () => {
+      const { freeBytes, segmentBytes } = this.space();
+      return freeBytes - this.owedBytes() - WORKING_SEGMENTS * segmentBytes;
+    };
+  }
+
+  /**
+   * Returns a new budget for a shard, in place of any earlier budget of that shard.
+   * @param quota Returns the `quotaBytes` of the shard's machine, or undefined for the default quota.
+   */
+  forShard(shard: number, quota: () => number | undefined): ShardBudget {
+    const budget = new ShardBudget(this, this.#blobs.forShard(shard).folder, quota);
+    this.#shards.set(shard, budget);
+    return budget;
+  }
+
+  /** Stops holding space for a shard that was deleted. */
+  removeShard(shard: number): void {
+    this.#shards.delete(shard);
+  }
+
+  /** True if the disk has more shards than shard 0. */
+  get isShared(): boolean {
+    return this.#shards.size > 1;
   }
 
   /** Free space in the file system alone, as last measured; infinite if it is not known. */
@@ -83,19 +133,18 @@ export class DiskBudget {
     return this.#meter.freeBytes ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The current size of the reserve file. */
-  get reservedBytes(): number {
-    return this.#folder.reservedBytes;
-  }
-
-  /** Adds up the free space in all three places, given that the file system has `fileSystemBytes` free. */
+  /** Adds up the free space in the file system and in the journal's free segments. No reserve file counts. */
   space(fileSystemBytes = this.fileSystemBytes): DiskSpace {
     const { segmentBytes, freeSegments, shortage } = this.#journal.stats();
-    return {
-      freeBytes: fileSystemBytes + this.reservedBytes + freeSegments * segmentBytes,
-      segmentBytes,
-      isFull: shortage === 'NO_SPACE',
-    };
+    return { freeBytes: fileSystemBytes + freeSegments * segmentBytes, segmentBytes, isFull: shortage === 'NO_SPACE' };
+  }
+
+  /** Returns how many bytes the shards need beyond what their reserve files hold, leaving out the shard `except`. */
+  owedBytes(except?: ShardBudget): number {
+    let bytes = 0;
+    for (const shard of this.#shards.values())
+      if (shard !== except) bytes += Math.max(0, shard.neededBytes - shard.reservedBytes);
+    return bytes;
   }
 
   /** Like `fileSystemBytes`, but asks the system now. */
@@ -108,13 +157,102 @@ export class DiskBudget {
     void this.#meter.measure();
   }
 
-  /** Resizes the reserve file. Resolves with false if the disk has no room for that size. */
-  reserve(bytes: number): Promise<boolean> {
-    return this.#folder.reserve(bytes);
+  /**
+   * Tells the journal how many segments to prepare while it is idle. Call this after each measurement.
+   *
+   * A shared journal is slow to copy a quiet shard's entries out of old segments. If space is short, this also tells the
+   * journal to copy those entries now, because the old segments may be what keeps data blobs from fitting.
+   */
+  prepareSegments(runningMillis: number): void {
+    const space = this.#shards.get(0)?.space() ?? this.space();
+    this.#journal.prepareWhileIdle(segmentsToPrepare(space, runningMillis));
+    if (this.isShared && this.#blobs.kept.spareBytes() < 0) this.#journal.reclaim();
   }
 
   /** Returns the journal's free segments to the file system, where blobs can use their space. */
   giveUpFreeSegments(): void {
     this.#journal.giveUpFreeSegments();
+  }
+}
+
+/** One shard's view of the disk. Methods without a comment are those of `DiskBudget`. */
+export class ShardBudget {
+  /** What the shard needs for its next snapshot and for compaction. retention/log-start.ts sets it. */
+  neededBytes = 0;
+  readonly #disk: DiskBudget;
+  readonly #folder: BlobFolder;
+  readonly #quota: () => number | undefined;
+  /** When `wantsMeasurement` last returned true. Minus infinity if the shard has asked for a measurement since. */
+  #heardMillis = Number.NEGATIVE_INFINITY;
+  #wasFull = false;
+
+  constructor(disk: DiskBudget, folder: BlobFolder, quota: () => number | undefined) {
+    this.#disk = disk;
+    this.#folder = folder;
+    this.#quota = quota;
+  }
+
+  get shard(): number {
+    return this.#folder.shard;
+  }
+
+  get fileSystemBytes(): number {
+    return this.#disk.fileSystemBytes;
+  }
+
+  /** The current size of the shard's reserve file. */
+  get reservedBytes(): number {
+    return this.#folder.reservedBytes;
+  }
+
+  /** True if the shard has a quota. Shard 0 has none while it is alone on the disk. */
+  get hasQuota(): boolean {
+    return this.shard !== 0 || this.#disk.isShared;
+  }
+
+  /** Returns the quota of a shard that has one, given what the shard uses, and the result of `space`. */
+  quotaOf(usedBytes: number, space: DiskSpace): { readonly bytes: number; readonly isDefault: boolean } {
+    const bytes = this.#quota();
+    return { bytes: bytes ?? defaultQuotaOf(usedBytes, space), isDefault: bytes === undefined };
+  }
+
+  /**
+   * Adds up the space that is free for this shard, given that the file system has `fileSystemBytes` free. That includes
+   * the shard's own reserve, and excludes what the other shards need.
+   */
+  space(fileSystemBytes = this.fileSystemBytes): DiskSpace {
+    const space = this.#disk.space(fileSystemBytes);
+    return { ...space, freeBytes: this.reservedBytes + Math.max(0, space.freeBytes - this.#disk.owedBytes(this)) };
+  }
+
+  readFileSystemBytes(): Promise<number> {
+    return this.#disk.readFileSystemBytes();
+  }
+
+  remeasure(): void {
+    this.#heardMillis = Number.NEGATIVE_INFINITY;
+    this.#disk.remeasure();
+  }
+
+  /**
+   * True if the shard should act on the measurement that has just ended. A busy shard asks for dozens of measurements a
+   * second. The other shards act only about once for each poll, and when the journal runs out of room or has room again.
+   */
+  wantsMeasurement(nowMillis: number): boolean {
+    if (!this.#disk.isShared) return true;
+    const { isFull } = this.#disk.space();
+    if (isFull === this.#wasFull && nowMillis - this.#heardMillis < POLL_MILLIS / 2) return false;
+    this.#wasFull = isFull;
+    this.#heardMillis = nowMillis;
+    return true;
+  }
+
+  /** Resizes the shard's reserve file. Resolves with false if the disk has no room for that size. */
+  reserve(bytes: number): Promise<boolean> {
+    return this.#folder.reserve(bytes);
+  }
+
+  giveUpFreeSegments(): void {
+    this.#disk.giveUpFreeSegments();
   }
 }

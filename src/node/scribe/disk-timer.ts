@@ -5,6 +5,7 @@ import { pause, systemClock } from '../../base/clock.ts';
 import { median } from '../../base/statistics.ts';
 import type { DiskTimes } from '../../net/status/status.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
+import { syncData } from '../../storage/sync-file.ts';
 
 const FILE = 'measure-disk';
 const WRITES = 11;
@@ -53,7 +54,7 @@ export class DiskTimer {
         for (let count = 0; count <= WRITES; count += 1) {
           this.#begunAt = systemClock.now();
           await file.write(BLOCK, 0, BLOCK.length, 0);
-          await file.datasync(); // O_DSYNC is not enough, because some file systems ignore that flag
+          await syncData(file); // O_DSYNC is not enough, because some file systems ignore that flag
           if (count > 0) this.#micros.push((systemClock.now() - this.#begunAt) * 1000);
         }
       } finally {

@@ -6,7 +6,8 @@
  * While the scribe only follows a leader, the driver lends the leader's link to the fast path: a native thread that
  * stores and acknowledges appends without JavaScript. Such a loan is called a grant. Before each event, the driver
  * revokes the grant and tells the core what the fast path has done. So the driver and the fast path never write to the
- * log at the same time.
+ * log at the same time. Reading the log for a peer writes nothing, and takes far longer than a step of the core. So the
+ * driver does that work after it has lent the link again, and appends need not wait for a reader.
  *
  * If a write fails, the driver stops permanently, so that the scribe never acknowledges data that may be lost (R30).
  * The exception is a shortage of disk space or file descriptors, after which space-queue.ts retries the write.
@@ -21,10 +22,12 @@ import { assert } from '../../core/assert.ts';
 import type {
   FastPathProgress,
   Persist,
+  ReadLog,
   ScribeEffects,
   ScribeEvent,
   ScribeOptions,
   ScribeStart,
+  Send,
 } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { ScribeCore } from '../../core/scribe/core.ts';
@@ -47,7 +50,7 @@ interface FastPathOptions {
   readonly store: Pick<JournalStore, 'grantFastPath' | 'renewFastPath' | 'revokeFastPath'>;
   /** Returns the native link to this leader; null if the fast path must not or cannot use that link. */
   linkTo(leader: PeerKey): NativeLink | null;
-  /** Called with the duration of each group commit of the fast path. Must not call the driver. */
+  /** Called with durations of group commits. Each is reported to only one log. Must not call the driver. */
   synced(micros: number): void;
   /** Called at each periodic renewal of a grant, to signal that the fast path may have appended to the log. */
   moved(): void;
@@ -84,6 +87,8 @@ export class ScribeDriver {
   #unfinished: { write: number; writeSequence: number }[] = [];
   /** The good copies of damaged batches that are written but not durable yet, oldest first. */
   #repairs: { writeSequence: number; batch: Batch }[] = [];
+  /** The reads of the log, and the replies to readers, that the last step has left for `#serveReaders`. */
+  readonly #forReaders: (ReadLog | Send)[] = [];
   /** The core's number of the latest write. Writes of the fast path count too. */
   #written = 0;
   #stopped = false;
@@ -107,6 +112,21 @@ export class ScribeDriver {
   get core(): Omit<ScribeCore, 'step' | 'fastPathLeader' | 'grant' | 'absorb' | 'wakeAt'> {
     this.#renew();
     return this.#core;
+  }
+
+  /** The core's configurations. The fast path never changes them, so they are far cheaper to read than `core`. */
+  get configurations(): Pick<ScribeCore, 'configuration' | 'peers'> {
+    return this.#core;
+  }
+
+  /** The core's committed configuration as of the last step or renewal of a grant. Cheaper to read than `core`. */
+  get committedConfiguration(): ScribeCore['committedConfiguration'] {
+    return this.#core.committedConfiguration;
+  }
+
+  /** Brings the sizes in the log store up to date with the appends of the fast path. */
+  collectProgress(): void {
+    this.#renew();
   }
 
   /** True while the fast path has the leader's link. */
@@ -135,6 +155,7 @@ export class ScribeDriver {
     if (this.#stopped) return;
     this.#timer.want(this.#core.wakeAt);
     this.#grant();
+    this.#serveReaders();
   }
 
   /** True if the journal has refused the last append, or if records wait for disk space. */
@@ -167,6 +188,8 @@ export class ScribeDriver {
   #renewLater(grantedMillis: number): void {
     this.#cancelRenewal ??= this.#options.clock.setTimer(grantedMillis / RENEWALS_IN_TIMEOUT, () => {
       this.#cancelRenewal = null;
+      // An idle leader announces a longer timeout, and its grant then needs fewer renewals.
+      this.#grantedMillis &&= this.#core.following?.leaderTimeoutMillis ?? this.#grantedMillis;
       this.#renew();
       if (this.#grantedMillis !== null) this.#renewLater(this.#grantedMillis);
       this.#options.fastPath!.moved();
@@ -206,6 +229,7 @@ export class ScribeDriver {
   /** Call this when the journal's records up to `writeSequence` are durable. The last fsync took `fsyncMicros`. */
   durable(writeSequence: number, fsyncMicros: number): void {
     this.#repairsDurable(writeSequence);
+    if (this.#unfinished.length === 0) return; // the records belong to other logs, or to the fast path
     this.#renew(); // the fast path may already have acknowledged these records, and the core must know that first
     const write = this.#finish(writeSequence);
     if (write > 0) this.step({ kind: 'durable', write, fsyncMicros });
@@ -250,6 +274,7 @@ export class ScribeDriver {
   }
 
   #handle(event: ScribeEvent): void {
+    this.#serveReaders(); // the effects of one step come before those of the next
     this.#revoke();
     let allowed: ScribeEvent | null;
     try {
@@ -270,12 +295,24 @@ export class ScribeDriver {
       this.#giveUp(error);
       return;
     }
-    for (const { to, message } of sends) {
-      if (!this.#options.send(to, message) && to.startsWith('scribe:')) this.#wantPeers();
+    for (const send of sends) {
+      if (send.message.kind === 'readReply' && send.to !== this.#core.fastPathLeader?.key) this.#forReaders.push(send);
+      else this.#send(send);
     }
     if (this.#dialledIn !== null && this.#dialledIn !== this.#core.peers.configuration) this.#wantPeers();
-    for (const read of reads)
-      this.#store.read(read, (batches) => this.step({ kind: 'logRead', token: read.token, batches }));
+    for (const read of reads) this.#forReaders.push(read);
+  }
+
+  #send({ to, message }: Send): void {
+    if (!this.#options.send(to, message) && to.startsWith('scribe:')) this.#wantPeers();
+  }
+
+  #serveReaders(): void {
+    if (this.#forReaders.length === 0) return;
+    for (const work of this.#forReaders.splice(0)) {
+      if ('message' in work) this.#send(work);
+      else this.#store.read(work, (batches) => this.step({ kind: 'logRead', token: work.token, batches }));
+    }
   }
 
   /** Stops permanently after a failed write. Otherwise the scribe might acknowledge entries that it has not stored. */

@@ -18,11 +18,6 @@ import type { ScribeMetrics } from './metrics.ts';
 
 /** The part of a log that receives the journal's events. */
 export interface JournalListener {
-  /**
-   * True while the native fast path stores this log's appends. The log then records the durations of the fsyncs in the
-   * metrics itself, so this file must not record them again.
-   */
-  readonly isOnFastPath: boolean;
   /** Called when all records up to `writeSequence` are durable. The newest write took `micros` microseconds. */
   durable(writeSequence: number, micros: number): void;
   /** Called when these entries of this log cannot be read from the disk. */
@@ -36,6 +31,8 @@ export interface JournalRoutes {
   readonly logs: ReadonlyMap<number, JournalListener>;
   readonly metrics: ScribeMetrics;
   readonly logger: Logger;
+  /** Called when all records up to `writeSequence` are durable, after `durable` was called on every log. */
+  durable?(writeSequence: number): void;
   /** Called when the disk has run out of room, or has room again. */
   spaceChanged(): void;
   /** Called when the journal has failed, after `journalFailed` was called on every log. */
@@ -49,7 +46,7 @@ type JournalCallbacks = Required<
 /** Returns the callbacks with which a scribe opens its journal. */
 export function routeJournalEvents(routes: JournalRoutes): JournalCallbacks {
   return {
-    onDurable: (writeSequence, micros) => durable(routes, writeSequence, micros),
+    onDurable: (writeSequence, micros, isCounted) => durable(routes, writeSequence, micros, isCounted),
     onDamage: (range) => damaged(routes, range),
     onSpace: (shortage) => spaceChanged(routes, shortage),
     onWaiting: (reason) => routes.logger.warn({ reason }, 'waiting for unfinished disk writes before reading the log'),
@@ -57,11 +54,11 @@ export function routeJournalEvents(routes: JournalRoutes): JournalCallbacks {
   };
 }
 
-function durable({ logs, metrics }: JournalRoutes, writeSequence: number, micros: number): void {
-  let isCountedByFastPath = false;
-  for (const log of logs.values()) isCountedByFastPath ||= log.isOnFastPath;
-  if (!isCountedByFastPath) metrics.syncs.record(micros);
+function durable(routes: JournalRoutes, writeSequence: number, micros: number, isCounted: boolean): void {
+  const { logs, metrics } = routes;
+  if (!isCounted) metrics.syncs.record(micros);
   for (const log of logs.values()) log.durable(writeSequence, micros);
+  routes.durable?.(writeSequence);
 }
 
 function damaged({ logs, metrics, logger }: JournalRoutes, range: DamagedRange): void {

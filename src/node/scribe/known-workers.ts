@@ -5,7 +5,7 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import { FAILING_JOB } from '../../base/alarms/kinds.ts';
@@ -14,6 +14,14 @@ import { SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
 
 export const MAX_KNOWN_WORKERS = 16;
 
+/** Each shard has its own workers, and so its own file. */
+const fileOf = (directory: string, shard: number): string =>
+  join(directory, shard === 0 ? 'workers' : `workers-${shard}`);
+
+/** Removes the file of a deleted shard. */
+export const forgetWorkers = (directory: string, shard: number): Promise<void> =>
+  rm(fileOf(directory, shard), { force: true });
+
 export class KnownWorkers {
   readonly #file: string;
   readonly #alarms: Alarms;
@@ -21,9 +29,9 @@ export class KnownWorkers {
   #isWriting = false;
   #hasFailed = false;
 
-  constructor(directory: string, alarms: Alarms) {
+  constructor(directory: string, alarms: Alarms, shard = 0) {
     this.#alarms = alarms;
-    this.#file = join(directory, 'workers');
+    this.#file = fileOf(directory, shard);
     this.#addresses = read(this.#file);
   }
 

@@ -14,11 +14,22 @@ import type { Security } from '../../net/security.ts';
 import type { ScribeStatus, SettingsStatus } from '../../net/status/status.ts';
 import type { BlobDisk } from '../../storage/blobs/blob-files.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
+import type { ReadServer } from './blobs/native-reads.ts';
 import type { DiskRequests } from './client-connection.ts';
 import type { DiskBudget } from './disk-budget.ts';
 import type { JournalListener } from './journal-events.ts';
 import type { SharedJournal } from './log-store.ts';
 import type { ScribeMetrics } from './metrics.ts';
+import type { TimeSignal } from './time-signal.ts';
+
+export type StatusOfShards = Pick<ScribeStatus, 'shard' | 'cluster' | 'shards'>;
+
+/** What a log's status says about the other shards of the scribe (shards.ts). */
+export interface OtherShards {
+  status(): StatusOfShards;
+  /** Returns why another shard keeps the scribe from being ready; null if none does. */
+  whyNotReady(): string | null;
+}
 
 /** The part of a scribe's status that describes its disk and its process, and no particular log. */
 export type StatusOfHost = SettingsStatus &
@@ -26,6 +37,7 @@ export type StatusOfHost = SettingsStatus &
     ScribeStatus,
     | 'zone'
     | 'peers'
+    | 'hasWorker'
     | 'freeBytes'
     | 'disk'
     | 'directIo'
@@ -47,6 +59,8 @@ export interface LogHost {
   readonly journal: SharedJournal;
   readonly blobDisk: BlobDisk;
   readonly budget: DiskBudget;
+  /** Null if the addon serves none of this scribe's links. */
+  readonly readServer: ReadServer | null;
   readonly transport: Transport;
   readonly security: Security;
   /**
@@ -58,12 +72,18 @@ export interface LogHost {
   readonly diskRequests: DiskRequests;
   readonly metrics: ScribeMetrics;
   readonly logger: Logger;
+  readonly timeSignal: TimeSignal;
+  readonly shards: OtherShards;
+  /** Returns the label of the log's shard, such as `seats/3`. Absent for shard 0. */
+  label?(): string;
+  /** Returns the quota that the log's machine sets, if it sets one. Absent for shard 0. */
+  quotaBytes?(): number | undefined;
   /**
    * Registers `log` under the number `sublog`. The host then passes the journal's events to the log, and stops the log
    * when the host closes.
    */
   attach(sublog: number, log: HostedLog): void;
-  /** Reports that a write of the log has failed permanently. The scribe must then be stopped. */
+  /** Reports that a write of the log has failed permanently. If the log is shard 0, the scribe must be stopped. */
   fail(error: unknown): void;
   status(): StatusOfHost;
 }
@@ -82,8 +102,8 @@ export interface HostedLog extends JournalListener {
   spaceMeasured(): void;
   /** The first stage of a shutdown: the log stops answering messages, and starts no new work. */
   halt(): void;
-  /** The second stage: closes the links to peers and clients, which ends their uploads. */
-  disconnect(): Promise<void>;
+  /** The second stage: closes the links to peers and clients, which ends their uploads. A planned stop says goodbye. */
+  disconnect(saysGoodbye?: boolean): Promise<void>;
   /** The last stage: resolves when the log no longer reads or writes the disk. */
   close(): Promise<void>;
 }

@@ -1,7 +1,8 @@
 /**
  * Stores one log of a scribe in the journal. A journal can hold several logs, called sublogs, each with its own number.
  * `JournalStore` hides that number from the log's driver, blob store and retention, which all reach the journal through
- * it. The interface `LogStore` has a second implementation in the protocol's simulator, on a simulated disk.
+ * it. Even the batches that it takes and returns say sublog 0: only the journal's copies are stamped with the number.
+ * The interface `LogStore` has a second implementation in the protocol's simulator, on a simulated disk.
  */
 
 import type { BatchLocation, NativeLink } from '../../base/addon/addon.ts';
@@ -56,8 +57,9 @@ export type SharedJournal = Pick<
   | 'truncateSuffix'
   | 'canTruncateFrom'
   | 'truncatePrefix'
+  | 'deleteSublog'
   | 'repair'
-  | 'read'
+  | 'readUnstamped'
   | 'readStubs'
   | 'findBulk'
   | 'damage'
@@ -151,6 +153,10 @@ export class JournalStore implements LogStore {
   readonly sizes: LogSizes;
   /** The space that commands must leave free in the journal. retention/log-start.ts sets it. */
   headroomBytes = 0;
+  /** The value of `sizes.position` at which commands must wait for the quota. retention/log-start.ts sets it. */
+  quotaPosition = Number.POSITIVE_INFINITY;
+  /** The `quotaPosition` at the start of the latest grant, which is where the fast path stops. */
+  grantedQuotaPosition = Number.POSITIVE_INFINITY;
   /** The write sequence number of the latest record that dropped the start of the log; 0 if there was none yet. */
   startWriteSequence = 0;
   readonly #journal: SharedJournal;
@@ -162,6 +168,15 @@ export class JournalStore implements LogStore {
     this.#sublog = sublog;
     const { logStart, tail, bytes } = this.state();
     this.sizes = new LogSizes(logStart.index, tail.index, bytes);
+  }
+
+  get isAtQuota(): boolean {
+    return this.sizes.position >= this.quotaPosition;
+  }
+
+  /** The number of this log in the journal, which is the number of its shard. */
+  get sublog(): number {
+    return this.#sublog;
   }
 
   /** The journal's current state of this log, including records that are not durable yet. */
@@ -202,7 +217,7 @@ export class JournalStore implements LogStore {
   #write(persist: Persist): number {
     switch (persist.kind) {
       case 'append':
-        return this.#journal.append(persist.batch.bytes);
+        return this.#journal.append(persist.batch.bytes, this.#sublog);
       case 'hardState':
         return this.#journal.saveHardState(this.#sublog, persist.hardState);
       case 'truncateSuffix':
@@ -215,15 +230,27 @@ export class JournalStore implements LogStore {
   }
 
   grantFastPath(link: NativeLink, grant: FastPathGrant, validMillis: number, onHandedBack: () => void): boolean {
-    return this.#journal.grantFastPath(link, grant, validMillis, this.headroomBytes, onHandedBack);
+    this.grantedQuotaPosition = this.quotaPosition;
+    const quotaBytes = Math.min(
+      Math.max(0, Math.ceil(this.quotaPosition - this.sizes.position)),
+      Number.MAX_SAFE_INTEGER,
+    );
+    return this.#journal.grantFastPath(
+      this.#sublog,
+      link,
+      { ...grant, quotaBytes },
+      validMillis,
+      this.headroomBytes,
+      onHandedBack,
+    );
   }
 
   renewFastPath(validMillis: number): FastPathProgress | null {
-    return this.#measured(this.#journal.renewFastPath(validMillis, this.headroomBytes));
+    return this.#measured(this.#journal.renewFastPath(this.#sublog, validMillis, this.headroomBytes));
   }
 
   revokeFastPath(): FastPathProgress | null {
-    return this.#measured(this.#journal.revokeFastPath());
+    return this.#measured(this.#journal.revokeFastPath(this.#sublog));
   }
 
   /** Adds the appends of the fast path to `sizes`, and returns `progress` unchanged. */
@@ -236,7 +263,7 @@ export class JournalStore implements LogStore {
   }
 
   repair(batch: Batch): number {
-    return this.#journal.repair(batch.bytes);
+    return this.#journal.repair(batch.bytes, this.#sublog);
   }
 
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
@@ -254,7 +281,7 @@ export class JournalStore implements LogStore {
 
   /** Reads whole batches, beginning with the batch that holds the entry `from`. See `Journal.read`. */
   readBytes(from: Index, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
-    return this.#journal.read(this.#sublog, from, maxBytes, memory);
+    return this.#journal.readUnstamped(this.#sublog, from, maxBytes, memory);
   }
 
   /** Like `readBytes`, but leaves out the content of out-of-line values and plans. See `Journal.readStubs`. */

@@ -17,13 +17,20 @@
 import { systemClock } from '../../base/clock.ts';
 import type { Peer, ScribeOptions, ScribeStart } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
-import { isNonVoter, membersOf } from '../../core/quorum.ts';
+import { isNonVoter, membersOf, votersOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
-import type { Configuration, EntryId, Index, ScribeMember } from '../../core/types.ts';
+import type {
+  Configuration,
+  EntryId,
+  Index,
+  LoggedConfiguration,
+  MembershipState,
+  ScribeMember,
+} from '../../core/types.ts';
 import { Links } from '../../net/links/links.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
 import type { Access } from '../../net/security.ts';
-import type { ScribeStatus } from '../../net/status/status.ts';
+import type { ScribeStatus, ShardSummary } from '../../net/status/status.ts';
 import { BlobFiles } from '../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../storage/blobs/object-store.ts';
 import type { ObjectId } from '../../wire/objects.ts';
@@ -32,6 +39,7 @@ import { BlobService } from './blobs/service.ts';
 import { BlobStore } from './blobs/store.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DelistedMembers } from './delisted-members.ts';
+import type { ShardBudget } from './disk-budget.ts';
 import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -43,36 +51,41 @@ import { ArchiveMark } from './retention/archive-mark.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
 import { StallWatch } from './stall-watch.ts';
-import { TimeSignal } from './time-signal.ts';
 import { WorkerSearch } from './worker-search.ts';
 
 /** The options of a scribe that concern its log. */
-type LogOptions = Pick<
+export type LogOptions = Pick<
   ScribeNodeOptions,
   'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes' | 'contacts'
->;
+> & {
+  /** Returns where the scribes run now, if another log of this scribe finds that out. */
+  readonly knownScribes?: () => readonly ScribeMember[];
+};
 
 /** What `ScribeLog.open` reads from the disk. */
 interface Recovered {
   readonly store: JournalStore;
   readonly objects: ObjectStore;
   readonly start: ScribeStart;
+  readonly budget: ShardBudget;
 }
 
 export class ScribeLog implements HostedLog {
   /** True once a leader has sent an append, even an empty one. A leader sends appends only to its members. */
   hasFollowed = false;
+  /** Called when `committed` has changed. */
+  onCommitted: () => void = () => {};
   readonly #host: LogHost;
   readonly #access: Access;
   readonly #timing: ScribeOptions;
   readonly #store: JournalStore;
   readonly #objects: ObjectStore;
+  readonly #budget: ShardBudget;
   readonly #driver: ScribeDriver;
   readonly #links: Links;
   readonly #blobs: BlobStore;
   readonly #logStart: LogStart;
   readonly #archive: ArchiveMark;
-  readonly #timeSignal: TimeSignal;
   readonly #search: WorkerSearch;
   readonly #stalls: StallWatch;
   readonly #leaderWatch: LeaderWatch;
@@ -89,14 +102,18 @@ export class ScribeLog implements HostedLog {
    * Remembered so that no snapshot is added twice to the event history (`metrics.history`).
    */
   #notedSnapshot: ObjectId | undefined;
+  /** The value of `committed` at the last call of `onCommitted`. */
+  #notedCommitted: LoggedConfiguration | undefined;
 
   /** Components that can throw on the recovered state are created first, so that a throw leaves no timer running. */
-  private constructor(host: LogHost, options: LogOptions, { store, objects, start }: Recovered) {
+  private constructor(host: LogHost, options: LogOptions, { store, objects, start, budget }: Recovered) {
+    const { shard } = budget;
     this.#host = host;
-    this.#access = { clusterId: host.identity.clusterId, security: host.security };
+    this.#access = { clusterId: host.identity.clusterId, ...(shard !== 0 && { shard }), security: host.security };
     this.#timing = scribeTiming(options, start.hardState.term);
     this.#store = store;
     this.#objects = objects;
+    this.#budget = budget;
     this.#notedSnapshot = objects.verified.at(-1)?.id;
     this.#leaderWatch = new LeaderWatch(host.metrics);
     this.#delisted = new DelistedMembers(host.directory, host.metrics.alarms);
@@ -104,7 +121,7 @@ export class ScribeLog implements HostedLog {
     this.#driver = this.#makeDriver(start);
     this.#logStart = this.#makeLogStart();
     this.#links = this.#makeLinks();
-    this.#timeSignal = new TimeSignal(this.#links);
+    host.timeSignal.add(this.#links);
     this.#stalls = this.#makeStallWatch(options);
     this.#blobs = this.#makeBlobStore(options);
     this.#search = this.#makeWorkerSearch();
@@ -115,11 +132,12 @@ export class ScribeLog implements HostedLog {
    * Rejects with UNSUPPORTED_FORMAT, or with an error of the journal or of the file system.
    */
   static async open(sublog: number, host: LogHost, options: LogOptions): Promise<ScribeLog> {
-    const objects = await ObjectStore.open(await BlobFiles.openOn(host.blobDisk));
+    const objects = await ObjectStore.open(await BlobFiles.openOn(host.blobDisk.forShard(sublog)));
     await objects.recover();
     const store = new JournalStore(host.journal, sublog);
     const start = await store.recover(objects.atStart(store.state().logStart.index));
-    const log = new ScribeLog(host, options, { store, objects, start });
+    const budget = host.budget.forShard(sublog, () => host.quotaBytes?.());
+    const log = new ScribeLog(host, options, { store, objects, start, budget });
     host.attach(sublog, log);
     // Resume the work that the previous process left unfinished, and report the damage that recovery has found.
     log.#logStart.moveUp();
@@ -130,7 +148,21 @@ export class ScribeLog implements HostedLog {
 
   /** The newest configuration in the log, committed or not. */
   get configuration(): Configuration {
-    return this.#driver.core.configuration.configuration;
+    return this.#driver.configurations.configuration.configuration;
+  }
+
+  /** The newest configuration that is known to be committed; undefined if there is none. */
+  get committed(): LoggedConfiguration | undefined {
+    return this.#driver.committedConfiguration;
+  }
+
+  get membershipState(): MembershipState {
+    return this.#driver.core.membershipState;
+  }
+
+  /** The members at the addresses that this log has for them, followed by the scribes that it has found elsewhere. */
+  get knownScribes(): readonly ScribeMember[] {
+    return [...membersOf(this.#driver.configurations.peers.configuration), ...this.#stalls.met];
   }
 
   /** The voters before any change that is not known to be complete and committed. */
@@ -144,22 +176,47 @@ export class ScribeLog implements HostedLog {
     return { committed: commit, mayHaveVoted };
   }
 
+  /** Returns why this log does not count for its quorum now; null if it does. See `ScribeReadiness.whyNot`. */
+  whyNotReady({ noSpace = false, needsLeader = true }): string | null {
+    const { membershipState, following } = this.#driver.core;
+    const state = this.#driver.stopped ? 'failed' : membershipState;
+    const isSettled = this.settledVoters.some((voter) => voter.storageUuid === this.#host.identity.storageUuid);
+    const { whyFenced } = this.#stalls;
+    const condition = { state, noSpace, isSettled, needsLeader: needsLeader || whyFenced !== null } as const;
+    const why = this.#readiness.whyNot(condition, following, systemClock.now());
+    return why === NO_LEADER_HEARD ? (whyFenced ?? why) : why;
+  }
+
+  /** Returns what the status of shard 0 says about this log. */
+  summary(): ShardSummary {
+    const { hardState, commit, durableTail, leader, membershipState, configuration: newest } = this.#driver.core;
+    const { id, configuration } = this.committed ?? { id: { index: 0 }, configuration: { scribes: [] } };
+    return {
+      shard: this.#budget.shard,
+      term: hardState.term,
+      leader: leader === null ? null : { workerId: leader.workerId, address: leader.address },
+      commitIndex: commit.index,
+      durableIndex: durableTail.index,
+      state: this.#driver.stopped ? 'failed' : membershipState,
+      configurationIndex: id.index,
+      voters: [...new Set(votersOf(configuration).map(({ storageUuid }) => storageUuid))],
+      ...(configuration.quorums && { quorums: configuration.quorums }),
+      isChanging:
+        newest.id.index > id.index || configuration.outgoing !== undefined || configuration.target !== undefined,
+      usedBytes: this.#logStart.status.quota?.usedBytes ?? this.#store.state().bytes,
+      noSpace: this.#driver.isRefusing,
+    };
+  }
+
   /** Returns the status of the scribe, which combines the status of this log with that of its host. */
   status(): ScribeStatus {
-    const { hardState, tail, durableTail, commit, configuration, membershipState, leader, damaged, following } =
-      this.#driver.core;
+    const { hardState, tail, durableTail, commit, configuration, membershipState, leader, damaged } = this.#driver.core;
     const { scribeId, storageUuid } = this.#host.identity;
     const { newest } = this.#objects;
     const { logStart, bytes: logBytes } = this.#store.state();
     const state = this.#driver.stopped ? 'failed' : membershipState;
     const ofHost = this.#host.status();
     const others = membersOf(configuration.configuration).filter((member) => member.storageUuid !== storageUuid);
-    const isSettled = this.settledVoters.some((voter) => voter.storageUuid === storageUuid);
-    const notReady = this.#readiness.whyNot(
-      { state, noSpace: ofHost.noSpace, isSettled },
-      following,
-      systemClock.now(),
-    );
     return {
       scribeId,
       storageUuid,
@@ -175,7 +232,7 @@ export class ScribeLog implements HostedLog {
       ...this.#logStart.status,
       commitIndex: commit.index,
       state,
-      notReady: notReady === NO_LEADER_HEARD ? (this.#stalls.whyFenced ?? notReady) : notReady,
+      notReady: this.whyNotReady({ noSpace: ofHost.noSpace }) ?? this.#host.shards.whyNotReady(),
       configuration: { index: configuration.id.index, ...configuration.configuration },
       damaged,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
@@ -184,15 +241,13 @@ export class ScribeLog implements HostedLog {
       electionTimeoutMillis: this.#timing.electionTimeoutMinMillis,
       maxLeaseMillis: this.#timing.maxLeaseMillis,
       ...ofHost,
+      ...(!ofHost.noSpace && this.#store.isAtQuota && { noSpace: true, shortage: 'QUOTA' as const }),
       ...(ofHost.peers && { delisted: this.#delisted.update(ofHost.peers, others) }),
+      ...this.#host.shards.status(),
     };
   }
 
   // Methods that the host calls. They are documented in `HostedLog`.
-
-  get isOnFastPath(): boolean {
-    return this.#driver.isGranted;
-  }
 
   get commitIndex(): Index {
     return this.#driver.core.commit.index;
@@ -225,20 +280,21 @@ export class ScribeLog implements HostedLog {
   }
 
   spaceMeasured(): void {
-    this.#blobs.dataBlobs.measured(this.#logStart.headroomForDataBlobs(this.#host.budget.fileSystemBytes));
+    if (!this.#budget.wantsMeasurement(systemClock.now())) return;
+    this.#blobs.dataBlobs.measured(this.#logStart.headroomForDataBlobs(this.#budget.fileSystemBytes));
     this.#logStart.moveUp();
   }
 
   halt(): void {
     this.#search.stop();
     this.#stalls.stop();
-    this.#timeSignal.stop();
+    this.#host.timeSignal.remove(this.#links);
     this.#blobs.halt();
     this.#driver.stop();
   }
 
-  disconnect(): Promise<void> {
-    return this.#links.close();
+  disconnect(saysGoodbye = false): Promise<void> {
+    return this.#links.close(saysGoodbye);
   }
 
   close(): Promise<void> {
@@ -263,6 +319,7 @@ export class ScribeLog implements HostedLog {
         moved: () => {
           this.#logStart.durable();
           this.#blobs.logChanged();
+          this.#noteCommitted();
         },
       },
       want: (configuration) => this.#dial('scribes', this.#stalls.addressesIn(configuration)),
@@ -286,7 +343,7 @@ export class ScribeLog implements HostedLog {
 
   /** True while this scribe receives the log in order to become a voter. */
   #isJoining(): boolean {
-    return isNonVoter(this.#driver.core.peers.configuration, this.#host.identity.storageUuid);
+    return isNonVoter(this.#driver.configurations.peers.configuration, this.#host.identity.storageUuid);
   }
 
   // The links, and what they receive.
@@ -297,6 +354,7 @@ export class ScribeLog implements HostedLog {
       transport,
       security,
       clusterId: identity.clusterId,
+      shard: this.#access.shard,
       identity: { role: 'scribe', id: identity.scribeId, key: identity.storageUuid, address: reachedAt },
       alarms: metrics.alarms,
       log: logger,
@@ -310,6 +368,7 @@ export class ScribeLog implements HostedLog {
         moving: (from) => this.#driver.step({ kind: 'moving', from }),
         client: (link, _client, protocol) => {
           const backend = { ...diskRequests, blobs: new BlobService(this.#blobs), status: () => this.status() };
+          this.#blobs.nativeReads?.serve(link);
           return openClientConnection(link, backend, protocol);
         },
       },
@@ -318,7 +377,7 @@ export class ScribeLog implements HostedLog {
 
   #linkUp(from: PeerKey, peer: Peer): void {
     this.#host.metrics.history.linkUp(from, peer);
-    if (peer.role === 'worker') this.#timeSignal.tell(from);
+    if (peer.role === 'worker') this.#host.timeSignal.tell(this.#links, from);
     this.#driver.step({ kind: 'linkUp', from, peer });
     this.#blobs.missed();
   }
@@ -335,11 +394,20 @@ export class ScribeLog implements HostedLog {
     this.#leaderWatch.observe(this.#driver.core);
     this.hasFollowed ||= message.kind === 'append';
     this.#blobs.logChanged();
+    this.#noteCommitted();
     if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
     // If the entries that this scribe needs were dropped, or its configuration is unreadable, the log alone cannot
     // bring it up to date. It needs a snapshot, which `missed` starts to fetch from the other scribes.
     if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();
     if (message.kind === 'configurationNotice' && this.#driver.core.membershipState === 'unsure') this.#blobs.missed();
+  }
+
+  /** A snapshot or a repair can change `committed` too. The leader's next heartbeat then leads here. */
+  #noteCommitted(): void {
+    const { committed } = this;
+    if (committed === this.#notedCommitted) return;
+    this.#notedCommitted = committed;
+    this.onCommitted();
   }
 
   #dial(role: 'scribes' | 'workers', addresses: Iterable<string>): void {
@@ -353,21 +421,22 @@ export class ScribeLog implements HostedLog {
       access: this.#access,
       storageUuid: identity.storageUuid,
       address: () => this.#host.reachedAt,
-      configuration: () => this.#driver.core.configuration,
+      configuration: () => this.#driver.configurations.configuration,
       isLed: () => this.#driver.core.leader !== null,
       workers: () => this.#links.workers,
-      known: new KnownWorkers(directory, metrics.alarms),
+      known: new KnownWorkers(directory, metrics.alarms, this.#budget.shard),
       call: (addresses) => this.#dial('workers', addresses),
     });
   }
 
-  #makeStallWatch({ contacts = () => [] }: LogOptions): StallWatch {
+  #makeStallWatch({ contacts = () => [], knownScribes = () => [] }: LogOptions): StallWatch {
     const { scribeId, storageUuid } = this.#host.identity;
     return new StallWatch({
       access: this.#access,
       alarms: this.#host.metrics.alarms,
       own: () => ({ scribeId, storageUuid, address: this.#host.reachedAt }),
       contacts,
+      known: knownScribes,
       hasCurrentCommit: () => {
         const { commit, hardState, leader } = this.#driver.core;
         return leader !== null && commit.term === hardState.term;
@@ -387,7 +456,9 @@ export class ScribeLog implements HostedLog {
       log: this.#store,
       store: this.#objects,
       driver: this.#driver,
-      budget: this.#host.budget,
+      budget: this.#budget,
+      alarms: this.#host.metrics.alarms,
+      label: () => this.#host.label?.() ?? String(this.#budget.shard),
       holds: this.#holds,
       archive: this.#archive,
       clock: systemClock,
@@ -396,7 +467,8 @@ export class ScribeLog implements HostedLog {
   }
 
   #makeBlobStore({ maxLocalBytes }: LogOptions): BlobStore {
-    const { identity, budget, metrics, logger } = this.#host;
+    const { identity, metrics, logger } = this.#host;
+    const budget = this.#budget;
     return new BlobStore({
       ...factsOfLog(this.#driver, this.#store, identity.storageUuid, (newest) => this.#stalls.addressesIn(newest)),
       entries: this.#store,
@@ -407,9 +479,11 @@ export class ScribeLog implements HostedLog {
       archive: this.#archive,
       access: this.#access,
       maxLocalBytes,
+      readServer: this.#host.readServer,
       isJoining: () => this.#isJoining(),
       hasSpaceFor: (bytes) => this.#logStart.hasSpaceFor(bytes),
       headroomBytes: async () => this.#logStart.headroomForDataBlobs(await budget.readFileSystemBytes()),
+      describeQuota: () => this.#logStart.describeQuota(),
       compactionBytes: async () => this.#logStart.roomForCompaction(await budget.readFileSystemBytes()),
       borrowed: () => budget.remeasure(),
       freeBytes: async () => (await budget.readFileSystemBytes()) + budget.reservedBytes,
@@ -427,7 +501,7 @@ export class ScribeLog implements HostedLog {
     if (newest !== undefined && newest.id !== this.#notedSnapshot)
       this.#host.metrics.history.note('snapshot', { detail: `up to entry ${newest.snapshot.id.index}` });
     this.#notedSnapshot = newest?.id;
-    if (isFull && !this.#driver.stopped) this.#host.budget.giveUpFreeSegments();
+    if (isFull && !this.#driver.stopped) this.#budget.giveUpFreeSegments();
     this.#logStart.moveUp();
   }
 }

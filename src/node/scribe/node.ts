@@ -3,6 +3,7 @@
  * the folder, and `ScribeNode` is all that the rest of the package sees of a scribe. A scribe has two parts:
  * - The host (host.ts) owns the resources: the journal, the free space (disk-budget.ts), the certificates and the port.
  * - The log (log.ts) owns the replicated state: term and vote, entries, links to peers, snapshots and other blobs.
+ *   With named machines there is one log for each shard, and shards.ts opens and drops the logs beside shard 0.
  *
  * Most other files of the folder belong to the log. All of them run on one event loop:
  * - driver.ts runs the protocol core (src/core/scribe).
@@ -12,12 +13,11 @@
  * - retention/ drops old entries and snapshots.
  * - client-connection.ts answers requests.
  *
- * A scribe starts by locking its directory and recovering the log, and only then opens its port. So it never answers a
+ * A scribe starts by locking its directory and recovering the log, and only then accepts links. So it never answers a
  * peer before it knows its own vote. A start that fails leaves nothing open.
  */
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
 import type { Configuration, EntryId, ScribeMember } from '../../core/types.ts';
 import type { Security, SharingSecurity } from '../../net/security.ts';
@@ -27,6 +27,7 @@ import { ScribeHost } from './host.ts';
 import { ScribeLog } from './log.ts';
 import type { ScribeMetrics } from './metrics.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
+import { ShardLoader } from './shard-loader.ts';
 
 /** A scribe in this process: it keeps a copy of the log in one directory, and votes in elections. */
 export class ScribeNode {
@@ -40,8 +41,11 @@ export class ScribeNode {
   readonly failed: Promise<unknown>;
   readonly #host: ScribeHost;
   readonly #log: ScribeLog;
+  readonly #loader: ShardLoader;
+  #isStopPlanned = true;
 
-  private constructor(host: ScribeHost, log: ScribeLog) {
+  private constructor(host: ScribeHost, log: ScribeLog, loader: ShardLoader) {
+    this.#loader = loader;
     this.address = host.address;
     this.report = host.report;
     this.metrics = host.metrics;
@@ -60,10 +64,11 @@ export class ScribeNode {
     checkServerRuntime();
     const host = await ScribeHost.open(options);
     try {
-      refuseOtherLogs(host);
       const log = await ScribeLog.open(CLUSTER_SUBLOG, host, options);
+      const loader = await ShardLoader.open(host, log, options);
       await host.listen(log);
-      return new ScribeNode(host, log);
+      await loader.start();
+      return new ScribeNode(host, log, loader);
     } catch (error) {
       await host.close();
       throw error;
@@ -105,11 +110,12 @@ export class ScribeNode {
   }
 
   /**
-   * The last entry that the scribe knows to be committed, and whether its log may give it a vote anywhere.
+   * The last entry of shard 0 that the scribe knows to be committed, and whether any of its logs may give it a vote.
    * @internal
    */
   get past(): { readonly committed: EntryId; readonly mayHaveVoted: boolean } {
-    return this.#log.past;
+    const { committed, mayHaveVoted } = this.#log.past;
+    return { committed, mayHaveVoted: mayHaveVoted || this.#loader.shards?.mayHaveVoted === true };
   }
 
   /** What `scriptorium status --json` shows of this scribe. */
@@ -118,23 +124,31 @@ export class ScribeNode {
   }
 
   /**
-   * Closes the links, writes out what is pending and unlocks the directory. Calling it again is harmless.
+   * The status of each shard of a named machine, with the shard's label.
+   * @internal
+   */
+  shardStatuses(): readonly { readonly label: string; readonly status: ScribeStatus }[] {
+    return this.#loader.shards?.statuses() ?? [];
+  }
+
+  /**
+   * Makes `stop` look like a loss to the workers. Call it if the scribe stops because its node has failed.
+   * @internal
+   */
+  omitGoodbye(): void {
+    this.#isStopPlanned = false;
+  }
+
+  /**
+   * Closes the links, writes out what is pending and unlocks the directory. Calling it again is harmless. The workers
+   * learn that the stop is planned, and warn of this scribe's absence only after 30 s.
    * @throws JOURNAL_FAILED if a write has failed.
    */
   stop(): Promise<void> {
-    return this.#host.close();
+    return this.#host.close(this.#isStopPlanned);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
-}
-
-/** Throws if the directory holds any log other than the cluster's log, because this scribe would ignore that log. */
-function refuseOtherLogs(host: ScribeHost): void {
-  if (host.sublogs().every((sublog) => sublog === CLUSTER_SUBLOG)) return;
-  throw new ScriptoriumError(
-    'UNSUPPORTED_FORMAT',
-    `${host.directory} holds logs other than the cluster's log, which only an earlier build supports; use that build`,
-  );
 }

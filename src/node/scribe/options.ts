@@ -15,6 +15,11 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly identity?: Partial<JournalIdentity>;
   /**
+   * Whether the scribe's node also runs a worker. An automatic deploy then waits for that worker.
+   * @internal
+   */
+  readonly hasWorker?: boolean;
+  /**
    * Start even if the file system has no direct I/O (O_DIRECT), such as tmpfs.
    * @defaultValue false
    */
@@ -63,6 +68,7 @@ export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
   identity: nested(optionsCheck<JournalIdentity>({ clusterId: TEXT, scribeId: TEXT, storageUuid: TEXT })),
   allowBuffered: BOOLEAN,
   contacts: FUNCTION,
+  hasWorker: BOOLEAN,
   writing: nested(optionsCheck<WriteOptions>(WRITE_RULES)),
   electionTimeoutMillis: NUMBER,
   maxLeaseMillis: NUMBER,

@@ -21,6 +21,8 @@ type Following = ScribeCore['following'];
 interface Condition extends Pick<ScribeStatus, 'state' | 'noSpace'> {
   /** True if the change that made this scribe a voter is complete and committed. */
   readonly isSettled: boolean;
+  /** False if a settled voter counts as ready while it has no leader. The default is true. */
+  readonly needsLeader?: boolean;
 }
 
 export class ScribeReadiness {
@@ -41,12 +43,14 @@ export class ScribeReadiness {
   }
 
   /** Returns the reason why the scribe is not ready; null if it is ready. */
-  whyNot({ state, noSpace, isSettled }: Condition, following: Following, now: number): string | null {
+  whyNot(condition: Condition, following: Following, now: number): string | null {
+    const { state, noSpace, isSettled, needsLeader = true } = condition;
     if (state !== 'ok') return `this scribe is ${state}`;
     if (noSpace) return "this scribe's disk is full";
-    if (following === null || now - following.lastMessageAt > SILENCES * following.leaderTimeoutMillis)
-      return NO_LEADER_HEARD;
+    const isLed = following !== null && now - following.lastMessageAt <= SILENCES * following.leaderTimeoutMillis;
+    if (!isLed && needsLeader) return NO_LEADER_HEARD;
     if (!isSettled) return 'the change that adds this scribe is not committed yet, so the former voters still count';
+    if (!isLed) return null;
     const { agreed, commit } = following;
     const isBehind = agreed < (this.#commitSamples[0] ?? commit);
     return isBehind ? `behind: it has ${agreed} of ${commit} committed entries` : null;

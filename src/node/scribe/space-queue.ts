@@ -5,6 +5,8 @@
  * After one append was refused, later appends are refused too while the journal reports a shortage. A smaller append
  * might fit, but cannot be stored without the entries before it. Appends that may use the headroom are still tried.
  *
+ * A shard that has reached its quota is treated as if the journal had only its headroom left.
+ *
  * A write can still fail for lack of space, although its message passed the check. The record then waits in a queue,
  * and is written before any later record.
  */
@@ -29,6 +31,8 @@ export interface FreeSpace {
    * retention/log-start.ts raises the value to make commands wait while the next snapshot has no room.
    */
   readonly headroomBytes?: number;
+  /** True while commands must wait, because the shard has reached its quota (retention/quota.ts). */
+  readonly isAtQuota?: boolean;
   /**
    * True if the journal has room for `batches` batches with a total size of `bytes`. With 0 batches, true if it has
    * room for a term or a vote.
@@ -65,9 +69,9 @@ export class SpaceQueue<Item> {
     this.#write = write;
   }
 
-  /** True if no record waits for space, and the last append was not refused. */
+  /** True if no record waits for space, the last append was not refused, and the quota has room. */
   get isClear(): boolean {
-    return this.#waiting.length === 0 && !this.#skipping;
+    return this.#waiting.length === 0 && !this.#skipping && this.#journal.isAtQuota !== true;
   }
 
   /**
@@ -115,10 +119,11 @@ export class SpaceQueue<Item> {
 
   /** Returns true if the journal has room for these batches, and remembers a refusal. */
   #takes(batches: readonly Batch[]): boolean {
-    const { headroomBytes = 0 } = this.#journal;
+    const { headroomBytes = 0, isAtQuota = false } = this.#journal;
     // Even when only the headroom is left, a new leader must be able to log its first entry and membership changes.
     const mayUseHeadroom = headroomBytes > 0 && batches.length > 0 && batches.every(isHousekeeping);
-    if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace) return false;
+    if (isAtQuota && batches.length > 0 && !mayUseHeadroom) this.#skipping = true;
+    if (this.#skipping && !mayUseHeadroom && (isAtQuota || this.#journal.stats().noSpace)) return false;
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
     this.#skipping = !this.#admits(batches.length, mayUseHeadroom || bytes === 0 ? bytes : bytes + headroomBytes);
     assert(this.#skipping || this.#waiting.length === 0, 'no batch overtakes a record that waits for space');

@@ -27,6 +27,8 @@ export interface Stalling {
   own(): ScribeMember;
   /** The addresses at which other scribes may run, whatever the configuration says. */
   contacts(): readonly string[];
+  /** The scribes whose addresses are known without asking. They override the addresses in a configuration. */
+  known(): readonly ScribeMember[];
   /** True if this scribe knows of a committed entry of the current term. The leader can then record new addresses. */
   hasCurrentCommit(): boolean;
   /** The addresses of the connected workers if this scribe is a voter that hears from no leader; otherwise none. */
@@ -37,7 +39,6 @@ export class StallWatch {
   readonly #stalling: Stalling;
   readonly #peers: Peers;
   readonly #task: PeriodicTask;
-  /** The scribes that have answered the last poll, each with the address at which it did. */
   #met: readonly ScribeMember[] = [];
   #whyFenced: string | null = null;
   #wasSilent = false;
@@ -57,10 +58,16 @@ export class StallWatch {
     return this.#whyFenced;
   }
 
+  /** The scribes that have answered the last poll, each with the address at which it did. */
+  get met(): readonly ScribeMember[] {
+    return this.#met;
+  }
+
   /** Returns the addresses of the other members of `configuration`, corrected by the last poll. */
   addressesIn(configuration: Configuration): readonly string[] {
     const own = this.#stalling.own();
-    const corrected = [...this.#met, own].reduce((known, one) => withAddress(known, one) ?? known, configuration);
+    const located = this.#stalling.known().concat([...this.#met, own]);
+    const corrected = located.reduce((known, one) => withAddress(known, one) ?? known, configuration);
     return peerAddressesOf(corrected, own.storageUuid);
   }
 

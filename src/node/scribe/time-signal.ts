@@ -1,6 +1,7 @@
 /**
  * Sends this scribe's time of day to all connected workers, which compare it with their own clocks. The workers do not
- * request the time, because a request on the leader's link would interrupt the fast path.
+ * request the time, because a request on the leader's link would interrupt the fast path. One timer watches the clock
+ * for all logs of the scribe.
  */
 import { systemClock } from '../../base/clock.ts';
 import { type PeerKey, workerKey } from '../../core/messages.ts';
@@ -14,26 +15,27 @@ const STEP_MILLIS = 100;
 const REPEAT_MILLIS = 2000;
 
 export class TimeSignal {
-  readonly #links: Links;
+  readonly #served = new Set<Links>();
   /** When the time was last sent to all workers, by the monotonic clock (`at`) and as the time of day. */
   #lastSent = { at: 0, wallMillis: 0 };
   #cancel = (): void => {};
 
-  constructor(links: Links) {
-    this.#links = links;
-    this.#poll();
+  /** Sends the time to the workers of `links` until `remove`. */
+  add(links: Links): void {
+    if (this.#served.add(links).size === 1) this.#poll();
   }
 
   /**
    * Sends the time to one worker. Call this before anything else is sent on a new link, so that a worker that has the
    * votes of a quorum also knows the clocks of that quorum.
    */
-  tell(worker: PeerKey): void {
-    this.#links.offer(worker, { kind: 'time', wallMillis: systemClock.wallMillis() });
+  tell(links: Links, worker: PeerKey): void {
+    links.offer(worker, { kind: 'time', wallMillis: systemClock.wallMillis() });
   }
 
-  stop(): void {
-    this.#cancel();
+  remove(links: Links): void {
+    this.#served.delete(links);
+    if (this.#served.size === 0) this.#cancel();
   }
 
   #poll(): void {
@@ -43,6 +45,7 @@ export class TimeSignal {
     const elapsed = at - this.#lastSent.at;
     if (elapsed < REPEAT_MILLIS && Math.abs(wallMillis - this.#lastSent.wallMillis - elapsed) < STEP_MILLIS) return;
     this.#lastSent = { at, wallMillis };
-    for (const { incarnation } of this.#links.workers) this.tell(workerKey(incarnation));
+    for (const links of this.#served)
+      for (const { incarnation } of links.workers) this.tell(links, workerKey(incarnation));
   }
 }

@@ -1,16 +1,18 @@
 /**
  * Starts and stops a worker's background work: snapshots, code deploys, state hashes and services. It also runs the
  * watch for poison entries, the reconciler of the members, the throttle for scribes that catch up, and the job that
- * moves the leadership into the preferred zone. Each incarnation of the worker has its own jobs.
+ * moves the leadership to its preferred place. Each incarnation of the worker has its own jobs.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { SnapshotBase } from '../../core/types.ts';
-import { isMisplaced } from '../../core/worker/leader-zone.ts';
+import { isMisplaced } from '../../core/worker/leader-placement.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
-import { watchLeaderZone } from './placement/leader-watch.ts';
+import { BoundsWatch } from './health/bounds-watch.ts';
+import type { FollowerDriver } from './placement/follower-driver.ts';
+import { watchLeaderPlacement } from './placement/leader-watch.ts';
 import { ReconcilerDriver } from './placement/reconciler-driver.ts';
 import { throttleForCatchUp } from './proposals/catch-up-throttle.ts';
 import { ReplayGuard } from './replay/replay-guard.ts';
@@ -26,7 +28,9 @@ export class BackgroundJobs {
   readonly deploys: Deploys;
   readonly poisonWatch: PoisonWatch;
   readonly services: Services;
-  readonly reconciler: ReconcilerDriver;
+  readonly boundsWatch: BoundsWatch;
+  /** Changes the members: shard 0 follows the peers and spares, and every other shard follows shard 0. */
+  readonly reconciler: Pick<ReconcilerDriver, 'status' | 'askToJoin' | 'stop'>;
   readonly guard: ReplayGuard;
   /** Null if the worker runs an engine, such as Redis. `EngineStateHashes` then writes the state hashes. */
   readonly stateHashWriter: StateHashWriter | null;
@@ -34,9 +38,11 @@ export class BackgroundJobs {
   readonly #worker: RunningWorker;
   readonly #ending = new AbortController();
 
+  /** `Follower` is null in shard 0, so that a cluster without named machines need not load that class. */
   constructor(
     parts: Omit<RunningWorker, 'peers' | 'signal' | 'alarms' | 'transferLeadership'>,
     start: SnapshotBase | null,
+    Follower: typeof FollowerDriver | null,
   ) {
     const { options, host } = parts;
     const peers = new Peers(options.access);
@@ -66,9 +72,12 @@ export class BackgroundJobs {
     this.poisonWatch = new PoisonWatch(worker);
     this.services = new Services(worker, this.snapshots, this.scheduler);
     this.deploys = new Deploys(worker, this.snapshots, this.services);
-    this.reconciler = new ReconcilerDriver(worker);
+    const { shard = 0 } = options.access;
+    this.reconciler = Follower === null ? new ReconcilerDriver(worker) : new Follower(worker, shard);
     this.#jobs = [this.deploys, this.poisonWatch, this.scheduler, this.reconciler, throttleForCatchUp(worker)];
-    if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
+    this.boundsWatch = new BoundsWatch(worker, () => this.services.measureBounds());
+    this.#jobs.push(this.boundsWatch);
+    if (shard !== 0 || isMisplaced(options)) this.#jobs.push(watchLeaderPlacement(worker, shard));
     host.begin(worker, start, this.services, guard);
   }
 

@@ -23,9 +23,11 @@ import type {
   MemoryUse,
 } from '../../core/types.ts';
 import type { DataBlobStore } from '../../net/rpc/data-blobs.ts';
+import type { Metric } from '../../net/status/histogram.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { DataBlobCatalog } from '../../wire/data-blob.ts';
-import type { Snapshot } from '../../wire/snapshot.ts';
+import type { Chunk, Snapshot } from '../../wire/snapshot.ts';
+import type { Client } from '../client/client.ts';
 import type { DataBlobLimits } from './proposals/open-data-blob.ts';
 import type { Service, WorkerContext } from './service.ts';
 
@@ -33,8 +35,8 @@ import type { Service, WorkerContext } from './service.ts';
 export type BuiltInServiceFactory = (worker: BuiltInContext) => BuiltInService;
 
 /**
- * A service with the extra hooks that only built-in services have. If `batchCommitted` or `coldTier` throws, the
- * service is restarted after 1 s.
+ * A service with the extra hooks that only built-in services have. If `batchCommitted`, `answering` or `coldTier`
+ * throws, the service is restarted after 1 s.
  */
 export interface BuiltInService extends Service {
   /**
@@ -43,6 +45,13 @@ export interface BuiltInService extends Service {
    * keeps. A batch of the kind `outOfLineValue` or `plan` may be a stub, which is the batch without its content.
    */
   batchCommitted?(batch: Batch): void;
+  /**
+   * Called with each batch of commands that this worker has appended as leader: after the hook `applied`, and before the
+   * callers get their results. The callers wait for this hook, so it must be quick.
+   */
+  answering?(batch: Answering): void;
+  /** Returns histograms for the worker's `/metrics` page. It must not throw. */
+  histograms?(): readonly Metric[];
   /**
    * Returns the data blobs that the state needs at the entry `index` or later. Must resolve within 30 s. Only one
    * service may have this hook, and only that service may store data blobs.
@@ -62,12 +71,34 @@ export interface BuiltInService extends Service {
   coldTier?(): ColdTier | null;
 }
 
+/** An applied batch whose callers are about to be answered. Times are milliseconds on the monotonic clock. */
+export interface Answering {
+  readonly firstIndex: Index;
+  readonly count: number;
+  /** When the first proposal of the batch entered the leader's queue. */
+  readonly queuedAt: number;
+  readonly sentAt: number;
+  readonly committedAt: number;
+  readonly appliedAt: number;
+  /**
+   * The results of the entries, encoded as in wire/results.ts. The hook may replace them. That changes only what the
+   * callers get now: the state hash and the sessions already have the original results.
+   */
+  results: Uint8Array;
+  /** The hook adds the entries in which a command has failed, so that their proposals do not count as `applied`. */
+  readonly failedIndexes: Index[];
+}
+
 /** What a worker offers to a built-in service, in addition to the public `WorkerContext`. */
 export interface BuiltInContext extends WorkerContext {
   // This worker and its state machine
 
   /** A random id that changes each time the worker starts or rebuilds its state. The worker's status shows it too. */
   readonly incarnation: string;
+  /** The number of the shard that this worker serves. */
+  readonly shard: number;
+  /** Whether most scribes have just been stopped on purpose. Work that needs them then fails, and that is no fault. */
+  isClusterStopping(): boolean;
   /** How much memory the state needs; null until it is measured. */
   memory(): MemoryUse | null;
   /**
@@ -105,6 +136,14 @@ export interface BuiltInContext extends WorkerContext {
   scribeStatuses(): Promise<readonly ScribeStatus[]>;
   /** Asks the other workers for their statuses, omitting those that do not answer. Empty unless this worker leads. */
   learners(): Promise<readonly { readonly address: string; readonly status: WorkerStatus }[]>;
+
+  // Other shards
+
+  /**
+   * Returns a client of another shard, which the service must close. Rejects with NO_LEADER if no scribe knows a worker
+   * of that shard.
+   */
+  connectToShard(shard: number): Promise<Client>;
 
   // Snapshots
 
@@ -188,8 +227,10 @@ export interface StoredHistory {
   extend(): void;
   /** The verified snapshots, oldest first; one for each index. */
   snapshots(): Promise<readonly Snapshot[]>;
-  /** The bytes of a snapshot. */
-  blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** The blocks of a snapshot as it is stored: those of each of `chunks`, and then those of the snapshot's own blob. */
+  blocks(snapshot: Snapshot, chunks: readonly Chunk[], signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** The blocks of one chunk. */
+  chunk(chunk: Chunk, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
    * Returns the bundle with this hash; null if the scribes have no copy that this worker trusts. Where TLS is required,
    * a worker trusts only validly signed bundles. An untrusted bundle must not be archived, because a restore from the

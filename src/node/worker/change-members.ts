@@ -1,13 +1,17 @@
 /**
- * Checks a requested change of the cluster's configuration, and then passes it to `Members`. It enforces two rules:
+ * Checks a requested change of the cluster's configuration, and then passes it to `Members`. It enforces these rules:
  *
  * - A scribe or an archive is not removed while it holds data blobs that have too few other copies.
  * - No configuration is appended that one of the cluster's servers is too old to read.
+ * - Only shard 0 changes its members on request. The other shards follow it (R35).
+ * - A working scribe is not removed while a shard that lags behind shard 0 relies on it (R36).
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { isSingleEntryChange, keepsStore, type MembershipChange, planChange } from '../../core/membership.ts';
+import { scribeKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
+import { laggingShards, whyShardsKeep } from '../../core/shard-lag.ts';
 import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
 import { awaitReplicated, dataBlobsOnlyOn, dataBlobsOnNoScribe } from '../../net/rpc/data-blobs.ts';
@@ -15,10 +19,14 @@ import { storageOf } from '../../net/rpc/objects.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { serversLackingProtocol } from '../../net/status/protocols.ts';
+import { shardReportsIn } from '../../net/status/shard-reports.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
 import type { ColdTier } from './built-in-service.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
+
+export const ONLY_IN_FIRST_SHARD =
+  'members and machines are changed for the whole cluster, and each shard then follows by itself; repeat the request without naming a shard';
 
 /**
  * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER.
@@ -38,11 +46,17 @@ export async function changeMembers(
   change: MembershipChange,
   begin?: () => void,
 ): Promise<void> {
+  const isFirstShard = (access.shard ?? 0) === 0;
+  if (!isFirstShard && change.kind !== 'archive' && change.followedIndex === undefined)
+    throw new ScriptoriumError('CHANGE_REFUSED', ONLY_IN_FIRST_SHARD);
   if ('scribeId' in change && driver.core.role === 'leader') {
     const { configuration } = driver.core.configuration;
     const leaving = configuration.scribes.find(({ scribeId }) => scribeId === change.scribeId);
     const plan = planChange(configuration, change);
     if (leaving !== undefined && plan.kind === 'append' && !isSingleEntryChange(configuration, change)) {
+      // While a scribe is joining, the only possible removal cancels that addition, and no voter leaves.
+      if (configuration.machines !== undefined && configuration.target === undefined)
+        await checkShardsLetGo(leaving, driver, access);
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
@@ -53,7 +67,8 @@ export async function changeMembers(
     }
   }
   if ('member' in change) await checkNewEnough(change.member, driver, access);
-  const protocol = protocolNewlyNeeded(driver, change);
+  // No other shard can exist before all servers speak the protocol of shards.
+  const protocol = isFirstShard ? protocolNewlyNeeded(driver, change) : null;
   if (protocol !== null) await checkAllSpeak(protocol, driver, access, links);
   if (change.kind === 'archive' && driver.core.role === 'leader') {
     const current = () => driver.core.configuration.configuration;
@@ -69,6 +84,24 @@ export async function changeMembers(
   }
   begin?.();
   await members.change(change);
+}
+
+/**
+ * Rejects with CHANGE_REFUSED if the leaving voter works, and a shard that has not followed the last change relies on
+ * it. The repair of a voter that is dead, full or broken is never held up.
+ */
+async function checkShardsLetGo(leaving: ScribeMember, { core }: WorkerDriver, access: Access): Promise<void> {
+  const { storageUuid, scribeId } = leaving;
+  if (!core.linked(scribeKey(storageUuid)) || core.isFenced(storageUuid)) return;
+  const { configuration } = core.configuration;
+  const addresses = configuration.scribes.flatMap((voter) =>
+    core.linked(scribeKey(voter.storageUuid)) ? voter.address : [],
+  );
+  const statuses = (await askEach(addresses, access)).flatMap((asked) => scribeIn(asked) ?? []);
+  const own = statuses.find((status) => status.storageUuid === storageUuid);
+  if (own?.noSpace === true || own?.state === 'failed') return;
+  const why = whyShardsKeep(laggingShards(configuration, configuration, shardReportsIn(statuses)), storageUuid);
+  if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `scribe ${scribeId} must stay for now: ${why}`);
 }
 
 /**

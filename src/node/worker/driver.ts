@@ -22,7 +22,6 @@ import type { Anomaly, WorkerEffects, WorkerEvent, WorkerOptions } from '../../c
 import { commitQuorumOf } from '../../core/quorum.ts';
 import {
   type Batch,
-  type EntryId,
   type Index,
   type LoggedConfiguration,
   lastIndex,
@@ -39,7 +38,7 @@ import { WaitingReads } from './apply/waiting-reads.ts';
 import { type ClusterView, clusterViewOf, isRecent, stillUnknown, whyNobodyServes } from './health/cluster-view.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
 import type { BatchMemory } from './proposals/batch-memory.ts';
-import { type Proposal, type ProposalLimits, Proposals, type Settlement } from './proposals/proposals.ts';
+import { type Proposal, type ProposalLimits, Proposals } from './proposals/proposals.ts';
 import { WriteThrottle } from './proposals/write-throttle.ts';
 
 /** The dependencies of a driver. In production they come from incarnation.ts, and in tests from the simulator. */
@@ -66,7 +65,7 @@ interface WorkerDriverOptions {
   /** Assigns timestamps to log entries. Survives restarts of the state machine, so that timestamps never decrease. */
   readonly loggedClock: LoggedClock;
   readonly log: Logger;
-  readonly links: Pick<Links, 'sendAll' | 'awaitQuorum' | 'heldMillisOf'>;
+  readonly links: Pick<Links, 'sendAll' | 'cork' | 'uncork' | 'awaitQuorum' | 'heldMillisOf'>;
   /** Called when the state machine's thread has died and this driver has stopped. */
   failed(error: unknown): void;
   /**
@@ -97,11 +96,17 @@ export interface DriverObserver {
   verify?(batches: readonly Batch[]): void;
   /** Called with applied batches after their results were returned. */
   applied?(batches: readonly Batch[]): void;
-  /** Called after the effects of an event have been performed. */
+  /**
+   * Called after the effects of an event have been performed, unless the step was routine. A step is routine if no link
+   * has come or gone, `effects.changed` is false, and no change of members was answered. A write takes only such steps.
+   */
   stepped?(effects: WorkerEffects, event: WorkerEvent): void;
   /** Called when the driver has stopped. `gone` creates the error with which to reject calls that are still pending. */
   stopped?(gone: () => ScriptoriumError): void;
 }
+
+const BATCH_HOOKS = ['committed', 'verify', 'applied'] as const;
+type BatchHook = (typeof BATCH_HOOKS)[number];
 
 export class WorkerDriver {
   readonly #options: WorkerDriverOptions;
@@ -112,6 +117,14 @@ export class WorkerDriver {
   readonly #timer: WakeTimer;
   readonly #dataBlobTimer: WakeTimer;
   readonly #observers: DriverObserver[] = [];
+  /** The hooks that run for each batch, each in a list of its own, so that an observer without the hook costs nothing. */
+  readonly #batchHooks: Record<BatchHook, ((batches: readonly Batch[]) => void)[]> = {
+    committed: [],
+    verify: [],
+    applied: [],
+  };
+  /** The callers of `nextStep`. */
+  readonly #awaitingStep: (() => void)[] = [];
   readonly throttle: WriteThrottle;
   readonly #events = new EventQueue<WorkerEvent>((event) => {
     const now = this.#clock.now();
@@ -124,7 +137,9 @@ export class WorkerDriver {
     this.#perform(effects, now);
     // If a leader is heard after a long silence, announce that the cluster has a leader again.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
-    for (const observer of this.#observers) observer.stepped?.(effects, event);
+    if (effects.changed || effects.changes.length > 0 || event.kind === 'linkUp' || event.kind === 'linkDown')
+      for (const observer of this.#observers) observer.stepped?.(effects, event);
+    if (this.#awaitingStep.length > 0) this.#wakeAwaiting();
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
   });
   readonly #reads: WaitingReads;
@@ -219,12 +234,30 @@ export class WorkerDriver {
     return this.#proposals.uncommitted;
   }
 
-  get proposals(): Pick<Proposals, 'pendingBytes' | 'dataBlobLimits'> {
+  get proposals(): Pick<Proposals, 'pendingBytes' | 'dataBlobLimits' | 'beforeAnswers'> {
     return this.#proposals;
   }
 
   observe(observer: DriverObserver): void {
     this.#observers.push(observer);
+    for (const name of BATCH_HOOKS)
+      if (observer[name] !== undefined) this.#batchHooks[name].push(observer[name].bind(observer));
+  }
+
+  /** Removes an observer. Must not be called from one of the hooks. */
+  unobserve(observer: DriverObserver): void {
+    const others = this.#observers.splice(0).filter((other) => other !== observer);
+    for (const name of BATCH_HOOKS) this.#batchHooks[name].length = 0;
+    for (const other of others) this.observe(other);
+  }
+
+  /** Resolves after the next step of any kind, or when this driver stops. */
+  nextStep(): Promise<void> {
+    return new Promise((resolve) => this.#awaitingStep.push(resolve));
+  }
+
+  #wakeAwaiting(): void {
+    for (const wake of this.#awaitingStep.splice(0)) wake();
   }
 
   /** Passes an event to the core, performs the effects, and then appends any queued proposals that are ready. */
@@ -249,13 +282,17 @@ export class WorkerDriver {
     }
     this.#proposals.add(proposal, this.#clock);
     if (!leads) this.#waitForLeader();
-    if (this.#proposing) {
-      this.#flush();
-      return;
-    }
+    if (!this.#proposing) this.#beginTurn();
+    // A full batch leaves at once. The rest of the turn may be long, and the scribes would be idle during that time.
+    this.#flush();
+  }
+
+  /**
+   * Called for the first proposal of a turn. If no batch is in flight, the turn ends as soon as the running code returns.
+   * Otherwise all network data that has arrived is read first, so that the proposals of several clients share one batch.
+   */
+  #beginTurn(): void {
     this.#proposing = true;
-    // This is the first proposal of the turn. If no batch is in flight, append it as soon as the running code returns.
-    // Otherwise first read all network data that has arrived, so that the proposals of several clients share one batch.
     if (this.#proposals.uncommitted === 0) this.#clock.afterThis(this.#endTurn);
     else this.#clock.soon(this.#endTurn);
   }
@@ -273,20 +310,6 @@ export class WorkerDriver {
     this.#proposals.add(proposal, this.#clock);
     this.#appendOldest();
     return true;
-  }
-
-  /**
-   * Appends a plan immediately. A plan is an entry that tells the scribes how to assemble a data blob from bytes that
-   * they already have. Resolves with the id of the entry when it is committed and applied.
-   */
-  appendPlan(dataBlob: number, plan: Uint8Array): Promise<EntryId> {
-    return new Promise((resolve, reject) => {
-      if (!this.isServing || !this.canPropose) throw this.notLeader();
-      const at = this.nextPlace();
-      const settle = (settlement: Settlement): void =>
-        settlement.kind === 'failed' ? reject(settlement.error) : resolve({ index: at.firstIndex, term: at.term });
-      this.step({ kind: 'propose', batch: this.#proposals.sealPlan(dataBlob, plan, settle, at, this.#clock.now()) });
-    });
   }
 
   /**
@@ -358,6 +381,7 @@ export class WorkerDriver {
     this.applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
     this.#reads.refuseAll(() => this.notLeader());
     for (const observer of this.#observers) observer.stopped?.(gone);
+    this.#wakeAwaiting();
     this.#transferred(false);
     announceChange();
   }
@@ -412,24 +436,24 @@ export class WorkerDriver {
       this.#options.metrics.stages.record('quorum', (now - encodedAt) * 1000);
     }
     assert(this.#committedIndex === this.#core.commit, 'the driver gets every batch that the core has committed');
-    for (const observer of this.#observers) observer.committed?.(batches);
+    for (const hook of this.#batchHooks.committed) hook(batches);
     this.applier.push(batches);
   }
 
   #applied(batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void {
     assert(!this.#stopped, 'a stopped driver returns no results');
     assert(this.applier.applied <= this.#committedIndex, 'only committed entries are applied');
-    for (const observer of this.#observers) observer.verify?.(batches);
+    for (const hook of this.#batchHooks.verify) hook(batches);
     if (this.#stopped) return;
     const now = this.#clock.now();
     for (let position = 0; position < batches.length; position++) {
       const batch = batches[position] as Batch;
-      const committedAt = this.#proposals.applied(batch, results[position] ?? null);
+      const committedAt = this.#proposals.applied(batch, results[position] ?? null, now);
       if (committedAt !== null) this.#options.metrics.stages.record('apply', (now - committedAt) * 1000);
     }
     this.#options.metrics.stages.record('reply', (this.#clock.now() - now) * 1000);
     this.appliedTerm = (batches[batches.length - 1] as Batch).term;
-    for (const observer of this.#observers) observer.applied?.(batches);
+    for (const hook of this.#batchHooks.applied) hook(batches);
     this.step({ kind: 'applied', index: this.applier.applied });
     this.#options.memory?.reclaim(this.#core.base.index);
     if (this.#options.isHeld?.() === true) this.#options.changed?.();
@@ -485,7 +509,12 @@ export class WorkerDriver {
     this.#options.metrics.sent(batch, queuedSince, now, this.#clock.now());
     this.throttle.appended(batch.bytes.length);
     this.#dataBlobTimer.want(this.#proposals.dataBlobClosesAt);
+    // No caller waits for a piece of an out-of-line value alone. The step goes on to append the command behind the last
+    // piece, so send both together: they then share an fsync, a reply, and a trip to the state machine.
+    const isPiece = batch.place !== undefined;
+    if (isPiece) this.#options.links.cork();
     this.step({ kind: 'propose', batch });
+    if (isPiece) this.#options.links.uncork();
   }
 
   /** Returns the error for a call that this worker cannot serve, because it does not lead or has halted (R31). */

@@ -1,6 +1,7 @@
 /**
  * The two implementations of `StateHost`, the object that holds a worker's state. `ThreadHost` runs a state machine in
  * a thread. `EngineHost` adapts an engine, a separate server such as Redis. Most of the worker treats both alike.
+ * A worker without any state has a third kind of host, in idle-host.ts.
  */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
@@ -20,7 +21,7 @@ import type { CrashHistory } from '../machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../machine/host.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
 import { RunningCode } from '../machine/running-code.ts';
-import type { MachineBatch } from '../machine/tasks.ts';
+import type { MachineBatch, StateBounds } from '../machine/tasks.ts';
 import type { ThrownError } from '../machine/thrown-errors.ts';
 import { BARRIER } from './apply/applier.ts';
 import { baseAfter } from './apply/snapshot-base.ts';
@@ -34,6 +35,7 @@ import {
   type StateCopy,
 } from './engine.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
+import { IdleHost } from './idle-host.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { EngineStateHashes } from './replay/engine-state-hashes.ts';
 import { NODE_MAJOR } from './replay/node-version.ts';
@@ -51,6 +53,7 @@ export function startHost(
   { machine, crashes, log, alarms }: WorkerIncarnationOptions,
   fetch: CodeLibrary['fetch'],
 ): Promise<StateHost> {
+  if (machine === null) return Promise.resolve(new IdleHost());
   return isEngine(machine)
     ? EngineHost.open(machine, crashes, alarms)
     : ThreadHost.open({ ...machine, threw: logThrown(log) }, crashes, fetch);
@@ -106,9 +109,11 @@ class EngineHost implements StateHost {
   readonly loggedCode = null;
   readonly requiredServices = [];
   readonly memory = null;
+  readonly deployMemory = null;
   readonly digests = [];
   readonly sessions = 0;
   readonly canSnapshot = true;
+  readonly canFreeze = false;
   readonly keepsBatches = true;
   readonly #server: EngineServer;
   readonly #crashes: CrashHistory;
@@ -206,6 +211,10 @@ class EngineHost implements StateHost {
   }
 
   requestReport(): void {}
+
+  async measureBounds(): Promise<StateBounds> {
+    return { ofKernel: [], ofMachine: [] };
+  }
 
   /**
    * Handles a code upgrade from the log. An engine's code cannot be replaced, so this rejects any upgrade that would

@@ -7,13 +7,14 @@
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { random, randomHex } from '../../base/random.ts';
+import { lazily, retry } from '../../base/shortage.ts';
 import { assert } from '../../core/assert.ts';
 import type { Peer } from '../../core/effects.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Message, PeerKey, ProbeReply } from '../../core/messages.ts';
+import { type Message, type PeerKey, type ProbeReply, scribeKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
-import { workerTiming } from '../../core/timing.ts';
-import type { Index, WorkerIdentity } from '../../core/types.ts';
+import { shardTiming, workerTiming } from '../../core/timing.ts';
+import type { Index, ScribeMember, WorkerIdentity } from '../../core/types.ts';
 import { hostAndPort } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
 import { answersForAbsence } from '../../net/rpc/objects.ts';
@@ -33,14 +34,18 @@ import { WorkerDriver } from './driver.ts';
 import { ScribeClocks } from './health/scribe-clocks.ts';
 import { statusOf } from './health/worker-status.ts';
 import { startHost } from './hosts.ts';
-import { Members } from './members.ts';
+import { servesNoMachine } from './idle-host.ts';
+import { addressesToSearch, Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
+import type { FollowerDriver } from './placement/follower-driver.ts';
 import { BatchMemory } from './proposals/batch-memory.ts';
 import { LeaderRelay } from './proposals/leader-relay.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import type { StateHost } from './running-worker.ts';
 import { type InitialState, StateRecovery } from './snapshots/state-recovery.ts';
 import { preload } from './supervised-service.ts';
+
+const importFollower = lazily(() => import('./placement/follower-driver.ts'));
 
 export class WorkerIncarnation {
   readonly identity: WorkerIdentity;
@@ -58,15 +63,16 @@ export class WorkerIncarnation {
   #members: Members | null = null;
   #contacts: readonly string[];
   /**
-   * The addresses of the scribes that the latest probe reply lists as members. Until the driver exists, bundles are
+   * The scribes that the latest probe reply lists as members. Until the driver exists, bundles are
    * fetched from these scribes as well as from `#contacts`.
    */
-  #reportedMembers: readonly string[] = [];
+  #reportedMembers: readonly ScribeMember[] = [];
   #measuredLinks: Promise<object> | null = null;
   #ended = false;
   readonly #ending = new AbortController();
   readonly #recovery: StateRecovery;
   #jobs: BackgroundJobs | null = null;
+  #followerClass: typeof FollowerDriver | null = null;
 
   private constructor(options: WorkerIncarnationOptions, host: StateHost) {
     this.#options = options;
@@ -89,7 +95,7 @@ export class WorkerIncarnation {
       copyFrames: true, // copy received batches: the worker keeps them, but the receive buffer is reused
       handlers: {
         linkUp: (from, peer) => this.#linkUp(from, peer),
-        linkDown: (from) => this.#linkDown(from),
+        linkDown: (from, hasSaidGoodbye) => this.#linkDown(from, hasSaidGoodbye),
         message: (from, message) => this.#receive(from, message),
         moving: (from) => this.#driver?.step({ kind: 'moving', from }),
         client: (link, _client, protocol) => openClientConnection(link, this.#backend(), protocol),
@@ -111,12 +117,13 @@ export class WorkerIncarnation {
     const incarnation: WorkerIncarnation = new WorkerIncarnation(options, host);
     try {
       for (const name of host.requiredServices) await preload(options.serviceTable[name]!);
+      if (options.access.shard) incarnation.#followerClass = (await retry(importFollower)).FollowerDriver;
       await incarnation.#links.listen({ host: options.host, port: options.port });
     } catch (error) {
       await incarnation.stop();
       throw error;
     }
-    incarnation.#links.want(new Set(options.scribes));
+    if (options.isDormant !== true) incarnation.#links.want(new Set(options.scribes));
     return incarnation;
   }
 
@@ -136,7 +143,7 @@ export class WorkerIncarnation {
   setScribeAddresses(contacts: readonly string[]): void {
     this.#contacts = contacts;
     if (this.#members !== null) this.#members.wantLinks();
-    else if (!this.#ended) this.#links.want(new Set(contacts));
+    else if (!this.#ended && this.#options.isDormant !== true) this.#links.want(new Set(contacts));
   }
 
   /** The background jobs; null until `StateRecovery` has loaded the initial state. */
@@ -200,10 +207,24 @@ export class WorkerIncarnation {
   }
 
   get #bundlePlace(): BundlePlace {
-    const scribes = this.#members?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#reportedMembers])];
+    const scribes =
+      this.#driver === null ? this.#firstAddresses : addressesToSearch(this.#driver.core.scribes, this.#links);
     const minAnswers =
       this.#driver === null ? undefined : answersForAbsence(this.#driver.core.configuration.configuration);
     return { access: this.#options.access, scribes, signal: this.#ending.signal, minAnswers };
+  }
+
+  /**
+   * The addresses from which bundles are fetched until the driver exists. Once most members are linked, contacts that
+   * have not answered are left out. A search waits for a majority of its addresses, and a member that has moved and is
+   * down would count twice: with its former address, and as a contact.
+   */
+  get #firstAddresses(): readonly string[] {
+    const members = this.#reportedMembers;
+    const linked = members.filter(({ storageUuid }) => this.#peers.has(scribeKey(storageUuid)));
+    const hasMost = 2 * linked.length > members.length;
+    const contacts = this.#contacts.filter((address) => !hasMost || this.#links.leadsTo(address) !== null);
+    return [...new Set([...contacts, ...addressesToSearch(members, this.#links)])];
   }
 
   #withJobs<T>(use: (jobs: BackgroundJobs) => Promise<T>): Promise<T> {
@@ -211,19 +232,22 @@ export class WorkerIncarnation {
   }
 
   #notBegun(): ScriptoriumError {
+    if (this.#options.isDormant === true) return servesNoMachine();
     return this.restoring ?? new ScriptoriumError('NO_LEADER', 'this worker has not reached any scribe yet');
   }
 
   #linkUp(from: PeerKey, peer: Peer): void {
     if (this.#peers.has(from)) this.#memory.linkEnded();
     this.#peers.set(from, peer);
+    this.#options.readiness.plannedStops.returned(from);
     this.#options.metrics.history.linkUp(from, peer);
     if (peer.role === 'worker') for (const notify of this.#watching) notify();
     if (this.#driver !== null) this.#driver.step({ kind: 'linkUp', from, peer });
     else if (peer.role === 'scribe') this.#links.send(from, { kind: 'probe', round: 0 });
   }
 
-  #linkDown(from: PeerKey): void {
+  #linkDown(from: PeerKey, hasSaidGoodbye: boolean): void {
+    if (hasSaidGoodbye) this.#options.readiness.plannedStops.saidGoodbye(from);
     this.#memory.linkEnded();
     this.#peers.delete(from);
     this.#clocks.linkDown(from);
@@ -243,8 +267,8 @@ export class WorkerIncarnation {
   async #probeAnswered(from: PeerKey, reply: ProbeReply): Promise<void> {
     // After repeated crashes, the worker pauses before it loads the state again. The reply can be ignored meanwhile,
     // because `StateRecovery` will repeat the probe.
-    if (this.#options.crashLoop.isBackingOff) return;
-    this.#reportedMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
+    if (this.#options.crashLoop.isBackingOff || this.#options.isDormant === true) return;
+    this.#reportedMembers = membersOf(reply.configuration.configuration);
     try {
       const first = await this.#recovery.heard(from, reply);
       if (first !== null) this.#begin(first);
@@ -267,7 +291,8 @@ export class WorkerIncarnation {
     assert(this.#driver === null, 'an incarnation starts only one driver');
     const { poison, log } = this.#options;
     if (snapshot !== null) poison.passed(snapshot.id.index);
-    const common = { poison, log, timing: workerTiming(this.#options), clock: systemClock };
+    const timing = this.#options.access.shard ? shardTiming(this.#options) : workerTiming(this.#options);
+    const common = { poison, log, timing, clock: systemClock };
     this.#driver = new WorkerDriver({
       ...common,
       identity: this.identity,
@@ -318,6 +343,7 @@ export class WorkerIncarnation {
         restart: (cause, needs) => void this.#end(cause, needs),
       },
       snapshot,
+      this.#followerClass,
     );
     this.#jobs.services.changed();
   }
@@ -352,7 +378,7 @@ export class WorkerIncarnation {
       changeMembers: (change) => this.#changeMembers(change),
       askToJoin: (request) => this.#withJobs(({ reconciler }) => reconciler.askToJoin(request)),
       takeSnapshot: (queries) =>
-        this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
+        this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.takeFor(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
       dryRun: (to, query) => this.#withJobs(({ deploys }) => deploys.dryRun(to, query)),
       upgradeCode: (to, step, condition) => this.#withJobs(({ deploys }) => deploys.upgradeCode(to, step, condition)),

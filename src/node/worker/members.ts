@@ -205,6 +205,21 @@ export class ScribeAddresses {
 }
 
 /**
+ * Returns the addresses at which to search the objects that `scribes` store. A search waits for a majority of its
+ * addresses, and an abandoned address may stay silent until the attempt to connect times out. So the address of a
+ * scribe that has moved is left out. If the scribe has taken another scribe's address, both addresses are kept, because
+ * the two scribes may have exchanged them.
+ */
+export function addressesToSearch(scribes: readonly ScribeMember[], routes: Pick<Routes, 'whereIs'>): string[] {
+  const configured = scribes.map(({ address }) => address);
+  const addresses = scribes.flatMap(({ storageUuid, address }) => {
+    const met = routes.whereIs(scribeKey(storageUuid)) ?? address;
+    return configured.includes(met) ? [address, met] : [met];
+  });
+  return [...new Set(addresses)];
+}
+
+/**
  * Returns why a membership change could not complete now; null if it could.
  *
  * Once the change is in the log, every commit needs a quorum of the new set of scribes. If too few of those scribes are

@@ -41,14 +41,15 @@ import { advertisedBy, openServerSecurity } from '../../net/rpc/server-options.t
 import { SettingsLease } from '../../net/rpc/settings.ts';
 import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
-import type { ServiceMetric } from '../../net/status/services.ts';
+import type { Metric } from '../../net/status/histogram.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import { rangesIn } from '../../wire/data-blob.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import { READ_TOKEN } from '../../wire/read-token.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import { Backoff, type Call, Calls, mayPass } from '../client/calls.ts';
+import { Backoff, type Call, Calls, mayPass, type Recipient } from '../client/calls.ts';
+import { CloseHooks } from '../client/close-hooks.ts';
 import { checkBytes, checkQuery } from '../client/commands.ts';
 import type { EncodedCommands } from '../client/encoded-commands.ts';
 import type {
@@ -65,11 +66,13 @@ import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
+import type { WorkerCodes } from './code/outlook.ts';
 import { isEngine } from './engine.ts';
 import { unavailableView } from './health/cluster-view.ts';
 import { WorkerMetrics } from './health/metrics.ts';
 import { Readiness } from './health/readiness.ts';
 import { statusOf, summaryOf } from './health/worker-status.ts';
+import { showsMachine } from './idle-host.ts';
 import { WorkerIncarnation } from './incarnation.ts';
 import {
   checkBatchLimits,
@@ -103,8 +106,8 @@ export interface WorkerOverrides {
    */
   readonly bundle?: Bundle;
   /**
-   * Flags of Node.js for the state machine's threads.
-   * @defaultValue those of this process
+   * More flags of Node.js for the state machine's threads, which inherit no flag that preloads code.
+   * @defaultValue none
    */
   readonly execArgv?: readonly string[];
   /** Called when the worker has stopped, so that the caller can release what it has opened for the worker. */
@@ -134,7 +137,7 @@ export class WorkerNode implements LogService {
    */
   readonly failed: Promise<unknown>;
   readonly #options: WorkerParts['options'];
-  readonly #access: Required<Omit<Access, 'keepTo'>>;
+  readonly #access: Required<Omit<Access, 'keepTo' | 'readsDataBlobs'>>;
   /**
    * The TLS credentials of this worker. Other ports that this package opens for the worker use them too.
    * @internal
@@ -172,7 +175,7 @@ export class WorkerNode implements LogService {
   readonly #readiness: Readiness;
   readonly #crashes = new CrashHistory();
   readonly #crashLoop: CrashLoop;
-  readonly #poison = new PoisonEntries();
+  readonly #poison: PoisonEntries;
   /** The snapshots that earlier incarnations could not restore. */
   readonly #unusable = new Set<ObjectId>();
   /** @internal */
@@ -184,6 +187,7 @@ export class WorkerNode implements LogService {
   #cancelRestart: () => void = () => {};
   #removeAssertionHandler: () => void = () => {};
   #stopping: Promise<void> | null = null;
+  readonly #closeHooks = new CloseHooks();
   /** Makes a running `stop` give up waiting for the services to finish their work, or for a transfer of leadership. */
   #interruptStop: () => void = () => {};
   #isKilled = false;
@@ -191,10 +195,12 @@ export class WorkerNode implements LogService {
   #isClosed = false;
   /** The next incarnation must start from a snapshot that covers this index. 0 if there is no such requirement. */
   #needs: Index = 0;
+  #isDormant = false;
 
   private constructor({ options, transport, opened: { security, release }, clock, onStopped }: WorkerParts) {
     this.#options = options;
-    this.#access = { clusterId: options.clusterId, security, zone: options.zone };
+    this.#poison = new PoisonEntries(options.shardLabel);
+    this.#access = { clusterId: options.clusterId, shard: options.shard, security, zone: options.zone };
     this.security = security;
     this.#releaseSecurity = release;
     this.#onStopped = onStopped;
@@ -202,7 +208,7 @@ export class WorkerNode implements LogService {
     this.#transport = transport;
     this.#proposals = proposalLimits(options);
     this.#log = options.logger ?? silentLogger;
-    this.alarms = new Alarms(this.#log);
+    this.alarms = new Alarms(this.#alarmLog());
     this.alarms.nameServer(`worker ${options.workerId}`);
     this.#crashLoop = new CrashLoop(this.alarms, systemClock);
     this.#batchLimits = options;
@@ -215,6 +221,7 @@ export class WorkerNode implements LogService {
     this.#loggedClock = new LoggedClock(clock, clock !== systemClock);
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
+      if (this.#isDormant) return { ...unavailableView(this.#noContact()), unavailableReason: null, applied: 0 };
       const driver = this.#current?.driver ?? null;
       const view = driver?.clusterView ?? unavailableView(this.#noContact());
       const isCutOff = ['NO_QUORUM', 'UNREACHABLE'].includes(view.unavailableReason?.code ?? '');
@@ -245,7 +252,7 @@ export class WorkerNode implements LogService {
     workerTiming(options); // throws now for invalid options; the core would notice them only when a scribe answers
     checkServerRuntime();
     const given = options.machine;
-    const tables = [options.services ?? {}, (isEngine(given) && given.services) || {}, builtIn];
+    const tables = [options.services ?? {}, (given !== null && isEngine(given) && given.services) || {}, builtIn];
     const taken = tables.flatMap(Object.keys).find((name, at, all) => all.indexOf(name) !== at);
     if (taken !== undefined)
       throw new ScriptoriumError('BAD_OPTION', `services.${taken}: the name is taken by another service; rename yours`);
@@ -254,14 +261,15 @@ export class WorkerNode implements LogService {
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
       const transport = await selectTransport(options.transport ?? 'auto', opened.security, 'worker', options.share);
-      const machine = isEngine(given)
-        ? given
-        : {
-            ...given,
-            execArgv,
-            services: Object.keys(serviceTable),
-            library: await CodeLibrary.open({ ...given, bundle }),
-          };
+      const machine =
+        given === null || isEngine(given)
+          ? given
+          : {
+              ...given,
+              execArgv,
+              services: Object.keys(serviceTable),
+              library: await CodeLibrary.open({ ...given, bundle }),
+            };
       const parts = { options: { ...options, machine, serviceTable }, transport, opened, clock, onStopped };
       const node = new WorkerNode(parts);
       await retry(() => node.#startIncarnation());
@@ -280,13 +288,42 @@ export class WorkerNode implements LogService {
     return this.#current?.host.requiredServices ?? this.#lastRequired;
   }
 
+  /**
+   * Whether this is a worker of shard 0 without a state machine (idle-host.ts).
+   * @internal
+   */
+  get isIdle(): boolean {
+    return this.#options.machine === null;
+  }
+
+  /**
+   * Whether this worker is idle, and has left shard 0 to the workers that have its state machine.
+   * @internal
+   */
+  get isDormant(): boolean {
+    return this.#isDormant;
+  }
+
   /** @internal */
   get summary(): ReturnType<typeof summaryOf> {
     return summaryOf({ alarms: this.alarms, access: this.#access }, this.#current);
   }
 
+  /**
+   * The code that this worker was started with, the code that the log names, and the means to learn more about both.
+   * Null until the log names its code, and while the state machine is rebuilt.
+   * @internal
+   */
+  get codes(): WorkerCodes | null {
+    const { machine } = this.#options;
+    const { host, jobs } = this.#current ?? {};
+    if (machine === null || isEngine(machine)) return null;
+    if (machine.library === undefined || host?.loggedCode == null || jobs == null) return null;
+    return { library: machine.library, running: host.loggedCode, outlook: () => jobs.deploys.outlook() };
+  }
+
   /** @internal */
-  serviceMetrics(): readonly ServiceMetric[] {
+  serviceMetrics(): readonly Metric[] {
     return this.#current?.jobs?.services.metrics() ?? [];
   }
 
@@ -303,8 +340,8 @@ export class WorkerNode implements LogService {
   }
 
   /** @internal */
-  proposeFor(commands: EncodedCommands, options: ProposeOptions): Promise<Proposed> {
-    return this.#proposer.proposeFor(commands, options);
+  proposeFor(commands: EncodedCommands, options: ProposeOptions, recipient: Recipient<Proposed>): void {
+    this.#proposer.proposeFor(commands, options, recipient);
   }
 
   /**
@@ -313,6 +350,7 @@ export class WorkerNode implements LogService {
    * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
    */
   async ready(options?: CallOptions): Promise<void> {
+    if (this.isIdle && !this.#isClosed) return; // it takes no commands, and so needs no session
     this.#checkRunning();
     await this.#proposer.ready(options);
   }
@@ -375,8 +413,8 @@ export class WorkerNode implements LogService {
 
   /**
    * Takes a snapshot that includes every write acknowledged before the call. Resolves when a quorum of scribes has the
-   * snapshot, and a test has shown that it restores the state. The scribes drop the entries that the snapshot covers
-   * at a later time (see `retainLogBytes`), or immediately if the option `compact` is set.
+   * snapshot, and it has been read back and checked against the state. The scribes drop the entries that the snapshot
+   * covers at a later time (see `retainLogBytes`), or immediately if the option `compact` is set.
    * @example const { id, bytes } = await worker.takeSnapshot();
    * @throws SNAPSHOT_REFUSED if the state machine has no method `snapshot`, or if the verification fails; BAD_OPTION,
    * NO_LEADER, CLOSED, or a scribe's error.
@@ -428,6 +466,20 @@ export class WorkerNode implements LogService {
       ...(maxBatchBytes !== undefined && { maxBatchBytes }),
       maxBatchesInFlight: this.#proposals.maxBatchesInFlight,
     };
+  }
+
+  /**
+   * Returns the logger for the alarms. It treats the alarm of a failing job like any other failure of background work.
+   * A stopping worker refuses the calls of its own services, so the alarms that they then raise are no cause for a warning.
+   */
+  #alarmLog(): Logger {
+    const at = (level: keyof Logger) => (fields: { alarm?: string }, message: string) => {
+      if (this.#isClosed) this.#log.debug(fields, message);
+      else if (level === 'warn' && fields.alarm === FAILING_JOB.code)
+        this.#readiness.logFailedWork(level, fields, message);
+      else this.#log[level](fields, message);
+    };
+    return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
   }
 
   #noContact(): ScriptoriumError {
@@ -482,6 +534,8 @@ export class WorkerNode implements LogService {
     const killed = new Promise<void>((resolve) => {
       this.#interruptStop = resolve;
     });
+    const lastCalls = this.#isKilled ? null : this.#closeHooks.run();
+    if (lastCalls) await Promise.race([lastCalls, killed]);
     const flushing = this.#isKilled ? null : this.#current?.jobs?.flush();
     if (flushing) await Promise.race([flushing, killed]);
     this.#isClosed = true;
@@ -494,6 +548,10 @@ export class WorkerNode implements LogService {
     await this.#forwarding.close();
     this.#releaseSecurity();
     this.#onStopped?.();
+  }
+
+  onClose(finish: () => Promise<unknown>): () => void {
+    return this.#closeHooks.add(finish);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -510,6 +568,8 @@ export class WorkerNode implements LogService {
 
   #checkRunning(): void {
     if (this.#isClosed) throw new ScriptoriumError('CLOSED', 'the worker was stopped');
+    if (this.isIdle)
+      throw new ScriptoriumError('BAD_OPTION', 'this node has no `machine`; call one of `node.machines` instead');
   }
 
   #tryPropose(proposal: OwnProposal): void {
@@ -596,6 +656,7 @@ export class WorkerNode implements LogService {
       service: this,
       readiness: this.#readiness,
       needs: this.#needs,
+      isDormant: this.#isDormant,
       ended: (cause, needs) => this.#ended(cause, needs),
     };
   }
@@ -619,6 +680,12 @@ export class WorkerNode implements LogService {
     this.#lastRequired = this.requiredServices;
     this.#current = null;
     if (this.#stopping !== null) return;
+    if (this.isIdle && showsMachine(cause)) {
+      this.#log.info({}, 'shard 0 has a state machine that this process lacks, so other workers lead it');
+      this.#isDormant = true;
+      this.#restart = this.#rebuild();
+      return;
+    }
     this.metrics.restarts += 1;
     const error = cause instanceof Error ? cause.message : String(cause);
     const next = decideRestart(cause, dropped, this.#crashes, this.#poison);
@@ -633,7 +700,7 @@ export class WorkerNode implements LogService {
     else {
       this.#log.warn({ error, appliedIndex }, 'the state machine died; rebuilding it');
       this.metrics.history.note('fault', { detail: 'the state machine died' });
-      this.#crashLoop.crashed(cause, isEngine(this.#options.machine));
+      this.#crashLoop.crashed(cause, this.#options.machine !== null && isEngine(this.#options.machine));
     }
     if (next.needs !== dropped) this.#log.error({ index: next.needs }, `${this.#poison.unavailableReason?.message}`);
     this.#cancelRestart = systemClock.setTimer(RESTART_PAUSE_MILLIS, () => {

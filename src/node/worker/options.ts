@@ -22,7 +22,7 @@ import {
 import { REPLACE_AFTER_MILLIS } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
-import { ADDRESSES, CLUSTER_ID, WORKER_ID, ZONE } from '../../net/rpc/option-rules.ts';
+import { ADDRESSES, CLUSTER_ID, SHARD, WORKER_ID, ZONE } from '../../net/rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
 import type { SettingsLease } from '../../net/rpc/settings.ts';
 import type { Access, SharingSecurity } from '../../net/security.ts';
@@ -46,6 +46,16 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly workerId: string;
   /** Id of the cluster, as in its cluster file: 32 hex digits. */
   readonly clusterId: string;
+  /**
+   * The number of the shard that this worker serves. The default is shard 0, the cluster's first log.
+   * @internal
+   */
+  readonly shard?: number | undefined;
+  /**
+   * The name of that shard, such as `seats/3`, for messages.
+   * @internal
+   */
+  readonly shardLabel?: string | undefined;
   /** Scribes to contact at startup, at least one, as `host:port`. Later the worker uses those that the log lists. */
   readonly scribes: readonly string[];
   /** Port to listen on. It must not be 0: other servers find this worker by its port. */
@@ -117,7 +127,8 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
 
 /** A worker's options plus internal ones: shared TLS state, settings of the machine's thread, and built-in services. */
 export interface WorkerSettings extends Omit<SharingSecurity<BareWorkerOptions>, 'machine' | 'services'> {
-  readonly machine: MachineHostOptions | Engine;
+  /** Null for the idle worker of shard 0 (idle-host.ts). */
+  readonly machine: MachineHostOptions | Engine | null;
   readonly services?: Readonly<Record<string, BuiltInServiceFactory>> | undefined;
 }
 
@@ -133,12 +144,17 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   /** The limits for batches. The fields of this object may change while the worker runs. */
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;
-  readonly readiness: Pick<Readiness, 'whyNot' | 'settledIndex'>;
+  readonly readiness: Pick<
+    Readiness,
+    'whyNot' | 'settledIndex' | 'plannedStops' | 'isClusterStopping' | 'logFailedWork'
+  >;
   /**
    * The state machine must start from a snapshot that covers this index, usually because the scribes have dropped the
    * log up to there. 0 if there is no such requirement.
    */
   readonly needs: Index;
+  /** True if the worker is idle and the log has a state machine. The worker then only answers statuses. */
+  readonly isDormant?: boolean;
   readonly loggedClock: LoggedClock;
   /** History of state machine crashes, shared by all incarnations of this worker. */
   readonly crashes: CrashHistory;
@@ -182,7 +198,9 @@ const checkMachineFields = optionsCheck<MachineOptions>({
   settings: OBJECT,
   resourceLimits: OBJECT,
   runDeadlineMillis: NUMBER,
+  memoryBytes: integer(1),
   version: integer(1, 99_999_999),
+  oldestVersion: integer(1, 99_999_999),
 });
 
 const checkMachine: typeof checkMachineFields = (machine, path) => {
@@ -234,6 +252,8 @@ export const WORKER_RULES: Rules<BareWorkerOptions> = {
   ...BATCH_RULES,
   workerId: required(WORKER_ID),
   clusterId: required(CLUSTER_ID),
+  shard: SHARD,
+  shardLabel: TEXT,
   scribes: required(ADDRESSES),
   port: required({
     ...integer(1, 65_535),

@@ -63,12 +63,23 @@ export interface StateHost
     Readonly<Pick<MachineHost, 'machineName' | 'isNamed' | 'code' | 'loggedCode' | 'requiredServices'>>,
     Pick<
       MachineHost,
-      'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'requestReport' | 'upgradeCode' | 'restore' | 'stop'
+      | 'memory'
+      | 'deployMemory'
+      | 'digests'
+      | 'sessions'
+      | 'canSnapshot'
+      | 'canFreeze'
+      | 'requestReport'
+      | 'measureBounds'
+      | 'upgradeCode'
+      | 'restore'
+      | 'stop'
     > {
   /**
    * The entry that a leader appends before the first command, to record which state machine or engine the log is for.
+   * Null for an idle worker, which has neither.
    */
-  readonly naming: CodeUpgrade;
+  readonly naming: CodeUpgrade | null;
   /** Why the state could not serve a client now; null if it could. */
   readonly whyNotReady: string | null;
   /**
@@ -79,7 +90,7 @@ export interface StateHost
   /** True if the host may use the bytes of a batch after applying it, so that their memory cannot be reused. */
   readonly keepsBatches: boolean;
   /**
-   * Copies an engine's state for a snapshot. Null for a state machine, whose copy the worker builds in a second thread.
+   * Copies an engine's state for a snapshot. Null for a state machine, whose state the worker freezes or rebuilds.
    */
   readonly copy: (() => Promise<StateCopy>) | null;
   /** Returns the state machine's host, for operations such as code upgrades. Throws BAD_OPTION for an engine. */

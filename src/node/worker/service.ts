@@ -5,6 +5,7 @@
  */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
+import type { Bound } from '../../base/alarms/bounds.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Index } from '../../core/types.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
@@ -67,6 +68,11 @@ export interface Service {
   status?(): ServiceStatus | undefined;
   /** Returns this service's metrics, for the worker's `/metrics` page. */
   metrics?(): readonly ServiceMetric[];
+  /**
+   * Returns the use of everything in this service that fills up with time: at most 64 bounds. The worker derives gauges
+   * and an early alarm from each. Called once a second, so it must be quick.
+   */
+  measureBounds?(): readonly Bound[];
   /** Called before a planned stop, while the worker still serves requests. The worker waits up to 5 s for it. */
   flush?(): Promise<void>;
   /** The last hook to be called, after `worker.signal` was aborted. The worker waits up to 5 s for it. */

@@ -5,6 +5,7 @@
  * from the faults of a service.
  */
 
+import type { Bound } from '../../base/alarms/bounds.ts';
 import { periodicJob } from '../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -14,17 +15,21 @@ import type { Batch, Index } from '../../core/types.ts';
 import { type DataBlobStore, openDataBlobStore } from '../../net/rpc/data-blobs.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { Peers } from '../../net/rpc/peers.ts';
+import { scribeStatus } from '../../net/rpc/status-queries.ts';
+import type { Metric } from '../../net/status/histogram.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
-import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
+import type { ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
 import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../wire/batch/bulk.ts';
-import { EntryWriter, iterateEntries } from '../../wire/batch/entries.ts';
+import { ENTRY_HEADER_BYTES, EntryWriter, iterateEntries } from '../../wire/batch/entries.ts';
+import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { type DataBlobCatalog, deadBy } from '../../wire/data-blob.ts';
+import { Client } from '../client/client.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
 import { textOf } from '../machine/result-writer.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
-import type { BuiltInContext, ColdTier, LiveDataBlobs } from './built-in-service.ts';
+import type { Answering, BuiltInContext, ColdTier, LiveDataBlobs } from './built-in-service.ts';
 import { Admission } from './proposals/admission.ts';
 import { OutOfLineSpace } from './proposals/out-of-line-space.ts';
 import type { Proposal } from './proposals/proposals.ts';
@@ -34,6 +39,13 @@ import type { SnapshotScheduler } from './snapshots/scheduler.ts';
 import type { Snapshots } from './snapshots/snapshots.ts';
 import { HistoryOnScribes } from './stored-history.ts';
 import { SupervisedService, type Supervision } from './supervised-service.ts';
+
+/**
+ * True for a deletion or the like. The empty entry that opens a session has `evenIfFull` too, but frees nothing, and its
+ * refusal is how a new client learns that there is no space.
+ */
+const mayFreeSpace = ({ evenIfFull, bytes }: Proposal): boolean =>
+  evenIfFull && bytes > SESSION_HEADER_BYTES + ENTRY_HEADER_BYTES;
 
 const CHECK_ALARMS_MILLIS = 1000;
 const LOCAL_READ_MILLIS = 10_000;
@@ -55,6 +67,7 @@ export class Services {
     this.#snapshots = snapshots;
     this.#scheduler = scheduler;
     driver.tally.watch = (batch) => this.#committed(batch);
+    driver.proposals.beforeAnswers = (batch) => this.#answering(batch);
     this.#supervision = {
       clock: systemClock,
       wakeClock: { ...systemClock, setTimer: options.loggedClock.setTimer },
@@ -136,6 +149,7 @@ export class Services {
     const refusal =
       (isSynthetic ? null : host.commandRefusal) ??
       (evenIfFull ? null : this.#whyFull(isSynthetic)) ??
+      (mayFreeSpace(proposal) ? null : this.#scheduler.noSpace) ??
       (outOfLineValue === undefined ? null : this.#whyNoOutOfLineValue(proposal, outOfLineValue));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
     else if ((evenIfFull && outOfLineValue === undefined) || isSynthetic) driver.propose(proposal);
@@ -166,8 +180,12 @@ export class Services {
     });
   }
 
-  metrics(): readonly ServiceMetric[] {
-    return this.#running.flatMap((service) => service.metrics());
+  measureBounds(): readonly Bound[] {
+    return this.#running.flatMap((service) => service.measureBounds());
+  }
+
+  metrics(): readonly Metric[] {
+    return this.#running.flatMap((service) => [...service.metrics(), ...(service.hooks?.histograms?.() ?? [])]);
   }
 
   /**
@@ -247,6 +265,11 @@ export class Services {
     return null;
   }
 
+  #answering(batch: Answering): void {
+    for (const service of this.#running)
+      if (service.hooks?.answering !== undefined) service.notify('answering', (hooks) => hooks.answering?.(batch));
+  }
+
   #committed(batch: Batch): void {
     for (const service of this.#running)
       if (service.hooks?.batchCommitted !== undefined)
@@ -302,25 +325,14 @@ export class Services {
 
   #openDataBlobs(name: string): DataBlobStore {
     const { options, driver, members } = this.#worker;
-    const store = openDataBlobStore(
-      options.access,
-      () => ({
-        ...storageOf(driver.core.configuration.configuration),
-        scribes: members.voterAddresses,
-      }),
-      async (id, plan) => {
-        await Promise.resolve(); // the service may have been called from within a driver step; let that step finish
-        return await driver.appendPlan(id, plan);
-      },
-    );
+    const store = openDataBlobStore(options.access, () => ({
+      ...storageOf(driver.core.configuration.configuration),
+      scribes: members.voterAddresses,
+    }));
     return {
       write: async (id, bytes, isCompacted) => {
         this.#checkOwnsDataBlobs(name);
         await store.write(id, bytes, isCompacted);
-      },
-      assemble: async (id, plans) => {
-        this.#checkOwnsDataBlobs(name);
-        await store.assemble(id, plans);
       },
       retain: async (catalog) => {
         this.#checkOwnsDataBlobs(name);
@@ -332,6 +344,22 @@ export class Services {
       readTokenFor: (ranges) => store.readTokenFor(ranges),
       close: () => store.close(),
     };
+  }
+
+  async #connectToShard(shard: number): Promise<Client> {
+    const { options, members } = this.#worker;
+    const { clusterId, security: tls } = options.access;
+    // The first scribe that knows a worker is enough, so a silent scribe delays nothing.
+    const workersAt = async (scribe: string): Promise<string[]> => {
+      const status = await scribeStatus(scribe, { ...options.access, shard });
+      const known = [status?.leader ?? [], status?.workers ?? []].flat();
+      if (known.length === 0) throw new Error(`${scribe} knows no worker`);
+      return [...new Set(known.map(({ address }) => address))];
+    };
+    const workers = await Promise.any(members.scribeAddresses.map(workersAt)).catch(() => {
+      throw new ScriptoriumError('NO_LEADER', `no scribe knows a worker of shard ${shard}; start one`);
+    });
+    return await Client.connect({ workers, clusterId, shard, tls });
   }
 
   #readApplied(query: Uint8Array, index: Index, isHint = false): Promise<Uint8Array> {
@@ -360,6 +388,7 @@ export class Services {
       clusterId: options.clusterId,
       workerId: options.workerId,
       incarnation,
+      shard: options.access.shard ?? 0,
       logger: options.log,
       alarms: options.alarms.until(signal),
       signal,
@@ -386,6 +415,7 @@ export class Services {
       barrier: (timeoutMillis) => read(BARRIER, timeoutMillis),
       readApplied: (query, index = 0) => this.#readApplied(query, index),
       readHint: (query) => this.#readApplied(query, 0, true),
+      isClusterStopping: () => this.#worker.options.readiness.isClusterStopping,
       resumeWrites: () => this.#admission.resumeSoon(),
       scribeStatuses: async () => {
         scribes.learn(driver.core.configuration.id.index, configuration());
@@ -393,6 +423,7 @@ export class Services {
         return scribes.answers.map(({ status }) => status);
       },
       learners: () => peers.workers(learners()),
+      connectToShard: (shard) => this.#connectToShard(shard),
       takesSnapshots: () => host.canSnapshot && options.snapshotLogBytes !== 0,
       takeSnapshot: () => this.#scheduler.takeNow(),
       openHistory: (until) =>

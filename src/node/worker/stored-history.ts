@@ -18,12 +18,12 @@ import {
 import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
 import { answersForAbsence, readBundles, searchObjects, storageOf } from '../../net/rpc/objects.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
-import { readSnapshot } from '../../net/rpc/snapshots.ts';
+import { readChunk, readSnapshotBlobs } from '../../net/rpc/snapshots.ts';
 import type { Access } from '../../net/security.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { encodePieces } from '../../wire/blob.ts';
 import { type DataBlobCatalog, NO_CATALOG } from '../../wire/data-blob.ts';
-import type { Snapshot } from '../../wire/snapshot.ts';
+import type { Chunk, Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
 import type { DataBlobHolder, StoredHistory } from './built-in-service.ts';
 import { whyDistrusted } from './code/bundles.ts';
@@ -109,8 +109,12 @@ export class HistoryOnScribes implements StoredHistory {
     );
   }
 
-  blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array> {
-    return readSnapshot(this.#known.access, this.#known.members.memberAddresses, snapshot, signal);
+  blocks(snapshot: Snapshot, chunks: readonly Chunk[], signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return readSnapshotBlobs(this.#known.access, this.#known.members.memberAddresses, snapshot, chunks, signal);
+  }
+
+  chunk(chunk: Chunk, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return readChunk(this.#known.access, this.#known.members.memberAddresses, chunk, signal);
   }
 
   async bundle(hash: string, signal: AbortSignal): Promise<StoredBundle | null> {

@@ -12,13 +12,14 @@
 
 import { types } from 'node:util';
 import { type AlarmKind, type Alarms, shown } from '../../base/alarms/alarms.ts';
+import type { Bound } from '../../base/alarms/bounds.ts';
 import { FAILED_READ, FAILED_SERVICE, FAILING_JOB, HELD_WRITES, RECURRING_MILLIS } from '../../base/alarms/kinds.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, type Rule } from '../../base/options.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import type { Index } from '../../core/types.ts';
-import { METRICS, OWN_STATUS } from '../../net/status/service-checks.ts';
+import { BOUNDS, METRICS, OWN_STATUS } from '../../net/status/service-checks.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
 import type { DataBlobCatalog } from '../../wire/data-blob.ts';
@@ -237,6 +238,10 @@ export class SupervisedService {
     return this.#dataOf<ServiceMetric[]>('metrics', METRICS) ?? [];
   }
 
+  measureBounds(): readonly Bound[] {
+    return this.#dataOf<Bound[]>('measureBounds', BOUNDS) ?? [];
+  }
+
   get canFlush(): boolean {
     return this.hooks?.flush !== undefined;
   }
@@ -382,7 +387,7 @@ export class SupervisedService {
    * it cannot throw when it is serialized later. The result of `status` is also limited in size, so that it fits in a
    * frame.
    */
-  #dataOf<Data>(hook: 'status' | 'metrics', shape: Rule): Data | undefined {
+  #dataOf<Data>(hook: 'status' | 'metrics' | 'measureBounds', shape: Rule): Data | undefined {
     try {
       const json: string | undefined = JSON.stringify(atOnce(this.hooks?.[hook]?.()));
       if (json === undefined) return undefined;

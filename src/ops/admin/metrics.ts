@@ -7,15 +7,16 @@ import { performance } from 'node:perf_hooks';
 import type { Alarm, AlarmKind } from '../../base/alarms/alarms.ts';
 import { SERVER_ALARMS } from '../../base/alarms/kinds.ts';
 import { systemClock } from '../../base/clock.ts';
+import { histogram, type Metric } from '../../net/status/histogram.ts';
 import { descriptors } from '../../net/status/process-status.ts';
-import { counter, gauge, type MetricSample, type ServiceMetric } from '../../net/status/services.ts';
+import { counter, gauge, type MetricSample } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import { processBytes } from '../../net/status/threads.ts';
 import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
 import type { WorkerMetrics } from '../../node/worker/health/metrics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
 import { DERIVED_ALARMS } from '../operator/health/kinds.ts';
-import { histogram, type Metric, withLabels } from './exposition.ts';
+import { withLabels } from './exposition.ts';
 
 export const eventLoopMetric = (): Metric =>
   counter(
@@ -151,6 +152,16 @@ export function scribeMetrics(
       'Damaged data blobs that were repaired from other scribes.',
       status.dataBlobs.repaired,
     ),
+    counter(
+      'scriptorium_scribe_native_read_bytes_total',
+      'Bytes of data blobs that the addon has sent to readers.',
+      status.dataBlobs.nativeReads?.replyBytes ?? 0,
+    ),
+    counter(
+      'scriptorium_scribe_aborted_readers_total',
+      'Links that were aborted because their unsent replies occupied memory that other readers needed.',
+      status.dataBlobs.nativeReads?.abortedLinks ?? 0,
+    ),
     gauge(
       'scriptorium_scribe_snapshot_index',
       "The last log entry that the scribe's newest snapshot covers; 0 if it has no snapshot.",
@@ -158,6 +169,35 @@ export function scribeMetrics(
     ),
   ];
 }
+
+/** Returns the metrics that a scribe has only for the shard of a named machine. */
+export const quotaMetrics = ({ quota }: ScribeStatus): readonly Metric[] => [
+  gauge(
+    'scriptorium_shard_used_bytes',
+    "Size of a shard's log, snapshots and data blobs on the scribe's disk.",
+    quota?.usedBytes ?? [],
+  ),
+  gauge('scriptorium_shard_quota_bytes', "The size that a shard may reach on the scribe's disk.", quota?.bytes ?? []),
+];
+
+/** The metrics that describe a whole server or its disk. All shards of a server would have the same value. */
+const NOT_OF_A_SHARD: ReadonlySet<string> = new Set([
+  'scriptorium_info',
+  'scriptorium_certificate_expiry_timestamp_seconds',
+  'scriptorium_scribe_free_bytes',
+  'scriptorium_scribe_sync_duration_seconds',
+  'scriptorium_scribe_written_bytes_total',
+  'scriptorium_scribe_repaired_batches_total',
+  'scriptorium_scribe_native_read_bytes_total',
+  'scriptorium_scribe_aborted_readers_total',
+]);
+
+/** Turns a server's metrics for the shard `label` into series that can stand beside those of shard 0. */
+export const ofShard = (label: string, metrics: readonly Metric[]): readonly Metric[] =>
+  withLabels(
+    { shard: label },
+    metrics.filter(({ name }) => !NOT_OF_A_SHARD.has(name)),
+  );
 
 /** What the leader reports of the whole cluster. */
 interface ClusterHealth {
@@ -190,9 +230,9 @@ export function workerMetrics(
   metrics: WorkerMetrics,
   certificate: Certificate | null,
   health: ClusterHealth | null,
-  ofServices: readonly ServiceMetric[],
+  ofServices: readonly Metric[],
 ): readonly Metric[] {
-  const { workerId: id, tailIndex, commitIndex, memory } = status;
+  const { workerId: id, tailIndex, commitIndex, memory, bounds = [] } = status;
   const failures = [...metrics.proposals.failed].map(([outcome, value]) => ({ labels: { outcome }, value }));
   return [
     ...sharedMetrics(status, { role: 'worker', id, certificate, tailIndex }),
@@ -225,10 +265,11 @@ export function workerMetrics(
       'Log entries that the worker committed as leader.',
       metrics.committedEntries,
     ),
-    counter('scriptorium_worker_proposals_total', 'Proposals by outcome: `applied`, or the code of an error.', [
-      { labels: { outcome: 'applied' }, value: metrics.proposals.applied },
-      ...failures,
-    ]),
+    counter(
+      'scriptorium_worker_proposals_total',
+      'Proposals by outcome: `applied`, or the code of an error. COMMAND_FAILED means that a typed command in it threw.',
+      [{ labels: { outcome: 'applied' }, value: metrics.proposals.applied }, ...failures],
+    ),
     counter('scriptorium_worker_reads_total', "Linearizable reads of the worker's state machine.", metrics.reads),
     counter('scriptorium_worker_elections_total', 'Elections that the worker began.', metrics.elections),
     counter('scriptorium_worker_leaderships_total', 'How often the worker became leader.', metrics.leaderships),
@@ -254,6 +295,16 @@ export function workerMetrics(
       health?.failureTolerance ?? [],
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
+    gauge(
+      'scriptorium_worker_bound_used',
+      'How much of a bound is used. If each log or group has the bound, the use of the fullest.',
+      bounds.map(({ name, used }) => ({ labels: { bound: name }, value: used })),
+    ),
+    gauge(
+      'scriptorium_worker_bound_limit',
+      'The use at which a bound is full.',
+      bounds.map(({ name, limit }) => ({ labels: { bound: name }, value: limit })),
+    ),
     ...ofServices,
   ];
 }

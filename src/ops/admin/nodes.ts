@@ -6,15 +6,16 @@
 import { systemClock } from '../../base/clock.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { Security } from '../../net/security.ts';
+import type { Metric } from '../../net/status/histogram.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
-import { type ClusterContacts, ClusterWatch } from '../operator/monitor/cluster-status.ts';
+import { type ClusterContacts, ClusterWatch, roundsOf } from '../operator/monitor/cluster-status.ts';
 import { type Overview, overviewOf } from '../operator/monitor/overview.ts';
 import { describeOverview } from '../operator/monitor/overview-text.ts';
 import type { DashboardData } from '../web/browser/data.ts';
 import { merged, withLabels } from './exposition.ts';
-import { readiness, scribeMetrics, workerMetrics } from './metrics.ts';
+import { ofShard, quotaMetrics, readiness, scribeMetrics, workerMetrics } from './metrics.ts';
 import type { Answers } from './pages.ts';
 
 const addressesOf = (servers: readonly { readonly address: string }[]): readonly string[] =>
@@ -40,9 +41,9 @@ export function adminOfWorker(
   ports: Readonly<Record<string, ReportingPort>> = {},
 ): Answers {
   const overview = cachedOverview(() => {
-    const { clusterId, configuration, workers } = node.status();
+    const { clusterId, shard, configuration, workers } = node.status();
     return {
-      access: { clusterId, security },
+      access: { clusterId, shard, security },
       scribes: addressesOf(membersOf(configuration)),
       workers: [node.address, ...addressesOf(workers)],
     };
@@ -66,11 +67,48 @@ export function adminOfWorker(
   };
 }
 
+/** What the admin pages need of the named machines that a process serves (embed/machines/served-machines.ts). */
+export interface AdminMachines {
+  /** Each shard that the process is meant to serve, and why it cannot do so now. */
+  readonly states: readonly { readonly label: string; readonly notReady: string | null }[];
+  whyNotReady(): string | null;
+  reports(name: 'metrics'): Promise<readonly { readonly label: string; readonly report: readonly Metric[] }[]>;
+}
+
+/** Adds the workers of named machines to the admin data of their process. Without such machines, nothing is added. */
+export function withMachines(answers: Answers, machines: AdminMachines | undefined): Answers {
+  if (machines === undefined) return answers;
+  return {
+    ...answers,
+    whyNotReady: () => answers.whyNotReady() ?? machines.whyNotReady(),
+    status: () => ({ ...answers.status(), shards: machines.states }),
+    async metrics() {
+      const [own, reports] = await Promise.all([answers.metrics(), machines.reports('metrics')]);
+      // A worker whose thread is down or hangs reports nothing, and must still show as not ready.
+      const ofShards = machines.states.map(({ label, notReady }) => {
+        const silent = withLabels({ role: 'worker' }, [readiness(notReady ?? 'its thread does not answer')]);
+        return ofShard(label, reports.find((one) => one.label === label)?.report ?? silent);
+      });
+      return merged(own, ...ofShards);
+    },
+  };
+}
+
+function metricsOfScribe(node: ScribeNode, { credentials }: Security): readonly Metric[] {
+  const own = scribeMetrics(node.status(), node.metrics, credentials);
+  const ofShards = node
+    .shardStatuses()
+    .map(({ label, status }) =>
+      ofShard(label, [...scribeMetrics(status, node.metrics, null), ...quotaMetrics(status)]),
+    );
+  return ofShards.length === 0 ? own : merged(own, ...ofShards);
+}
+
 export const adminOfScribe = (node: ScribeNode, security: Security): Answers => ({
   advertised: node.status().address,
   whyNotReady: () => node.status().notReady,
   status: () => node.status(),
-  metrics: () => scribeMetrics(node.status(), node.metrics, security.credentials),
+  metrics: () => metricsOfScribe(node, security),
   cluster: dashboardOf(
     cachedOverview(() => {
       const { address, configuration, workers } = node.status();
@@ -88,6 +126,7 @@ export interface AdminNode {
   readonly address: string;
   readonly scribe: ScribeNode | null;
   readonly worker: WorkerNode | null;
+  readonly machines?: AdminMachines | undefined;
   whyNotReady(): string | null;
 }
 
@@ -98,7 +137,7 @@ export interface AdminNode {
 export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, ReportingPort>> = {}): Answers {
   const ofScribe = perServer((scribe: ScribeNode) => adminOfScribe(scribe, scribe.security));
   const ofWorker = perServer((worker: WorkerNode) => adminOfWorker(worker, worker.security, ports));
-  return {
+  const answers: Answers = {
     advertised: node.address,
     whyNotReady: () => node.whyNotReady(),
     status: () => ({
@@ -114,6 +153,7 @@ export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, Repo
       ),
     cluster: () => (ofScribe(node.scribe) ?? ofWorker(node.worker))?.cluster() ?? null,
   };
+  return withMachines(answers, node.machines);
 }
 
 /** Returns the admin data of a node that runs only a scribe. A node that joins anew gets a new scribe. */
@@ -140,7 +180,7 @@ function perServer<Server extends object>(make: (server: Server) => Answers) {
 
 /** A server that has not answered a poll within this time is shown as unreachable. */
 const ANSWER_MILLIS = 800;
-/** The result of a poll is reused for this long. */
+/** The result of a poll is reused for this long, or for a multiple of it if there are many shards to poll. */
 const FRESH_MILLIS = 900;
 
 /**
@@ -151,9 +191,14 @@ function cachedOverview(contacts: () => ClusterContacts): () => Promise<Overview
   const watch = new ClusterWatch(ANSWER_MILLIS);
   let newest: Promise<Overview> | null = null;
   let askedAt = 0;
-  const poll = async (): Promise<Overview> => overviewOf(await watch.poll(contacts()));
+  let freshMillis = FRESH_MILLIS;
+  const poll = async (): Promise<Overview> => {
+    const status = await watch.poll(contacts());
+    freshMillis = FRESH_MILLIS * roundsOf(status);
+    return overviewOf(status);
+  };
   return () => {
-    if (newest === null || systemClock.now() - askedAt > FRESH_MILLIS) {
+    if (newest === null || systemClock.now() - askedAt > freshMillis) {
       askedAt = systemClock.now();
       newest = poll();
     }

@@ -9,8 +9,9 @@
  * This file does not check access. Its callers do: admin-server.ts, and the handler in an application's HTTP server.
  */
 import { prometheusContentType, Registry } from 'prom-client';
+import type { Metric } from '../../net/status/histogram.ts';
 import { type Dashboard, makeDashboard } from '../web/dashboard.ts';
-import { collectorOf, type Metric, merged } from './exposition.ts';
+import { collectorOf, merged } from './exposition.ts';
 import { processMetrics } from './metrics.ts';
 import { type Page, pageOf, plain } from './page.ts';
 

@@ -5,9 +5,13 @@
  * An object is written whole and never appended to. docs/internals/archive-format.md has the details of each kind:
  * - A segment holds consecutive committed batches of the log. It is unrelated to the segment files of a journal.
  * - A snapshot is stored as several objects: a small head with the manifest, and parts with the snapshot's blocks.
+ *   The parts of a chunked snapshot hold only its index. Its content lies in chunks, which snapshots share.
  * - Bundles and data blobs are copies of the blobs that segments and snapshots refer to.
  * - A pointer is an empty object whose name helps to find a snapshot, or the start of the log.
  * - The writer lock names the one leader that may write.
+ *
+ * Each shard has its own history, with all these kinds of objects. That of shard 0 lies directly in the cluster's
+ * folder, and that of shard N in `shards/N/` below it. A listing never descends into folders, so it sees one shard only.
  *
  * There is no index object. A restore is planned from the objects' names alone, and assumes that every listed segment
  * and snapshot is usable. So a segment or snapshot must be written only after the bundles and data blobs that it needs.
@@ -22,12 +26,17 @@
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts';
+import { Semaphore } from '../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { StoredBundle } from '../../node/machine/programs/stored-bundle.ts';
 import { sizeOf } from '../../wire/blob.ts';
 import { checkedBlocks, type SnapshotSource } from '../../wire/checked-blocks.ts';
-import type { Snapshot } from '../../wire/snapshot.ts';
+import { type ChunkSource, joinChunks } from '../../wire/chunked-snapshot.ts';
+import { chunksOf, ownBlobOf, type Totals, totalsOf } from '../../wire/objects.ts';
+import { type Chunk, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../wire/snapshot.ts';
 import {
+  type ArchivedChunk,
+  CHUNK_PART_BYTES,
   decodePart,
   decodeSegment,
   decodeSnapshotHead,
@@ -42,13 +51,16 @@ import {
   PART_BLOCKS,
   type Segment,
   type SnapshotHead,
+  type StoredHead,
 } from './format/contents.ts';
 import { BLOCK_BYTES, contentSize, damaged, Envelope, HEAD_BYTES, storedSize } from './format/envelope.ts';
 import type { ArchiveKey } from './format/key.ts';
 import {
   bundleKey,
+  chunkKey,
   dataBlobKey,
   markKey,
+  parentKey,
   partKey,
   pointerKeys,
   type SegmentName,
@@ -59,26 +71,37 @@ import {
   uploadOf,
   WRITER_LOCK_KEY,
 } from './format/names.ts';
-import { Lister } from './lister.ts';
+import { firstOf, Lister } from './lister.ts';
 import type { Restorable } from './plan/spans.ts';
+import { isFault, orFault, readAhead } from './reading.ts';
 import type { ByteRange, Store } from './store/store.ts';
 
 /** The maximum size of the upload buffers that are kept for reuse. It suffices for a busy leader's parallel uploads. */
 const MAX_IDLE_BYTES = 48 * 1024 * 1024;
+
+/** The size up to which nearby pieces of a chunk are read by one request. Each request is slow and has a price. */
+const RANGE_BYTES = 4 * 1024 * 1024;
+const RANGES_AT_ONCE = 8;
 
 type Kind = keyof typeof MAX_CONTENT_BYTES;
 
 /** A check that runs before each put or delete, and forbids it by rejecting. `key` names the object being put. */
 export type Guard = (key?: string) => Promise<void>;
 
-export interface ArchivedSnapshot extends SnapshotHead, SnapshotSource {}
+export interface ArchivedSnapshot extends StoredHead, SnapshotSource {
+  /** Reads and checks the snapshot's parts, but not its chunks. Without chunks, this is the same as `blocks`. */
+  ownBlocks(): AsyncGenerator<Uint8Array, void>;
+}
+
+/** Reads a snapshot as it is stored: yields the blocks of each of `chunks`, and then those of its own blob. */
+export type ReadSnapshotBlobs = (chunks: readonly Chunk[]) => AsyncIterable<Uint8Array>;
 
 /** Returns the ids of the clusters that have an archive in this store. */
 export const clustersIn = async (store: Store, signal?: AbortSignal): Promise<string[]> =>
   (await store.folders(signal)).filter((name) => /^[0-9a-f]{32}$/.test(name));
 
 /**
- * One cluster's archive. A string named `key` is the name of an object, and an `ArchiveKey` is the encryption key.
+ * The archive of one shard of a cluster. A string named `key` is the name of an object, and an `ArchiveKey` is the encryption key.
  *
  * Any request may reject with STORE_FAILED, ABORTED or CLOSED, and a failed put is safe to repeat. A read may also
  * reject with RANGE_GONE (the object is missing), CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT. The message names the
@@ -86,21 +109,28 @@ export const clustersIn = async (store: Store, signal?: AbortSignal): Promise<st
  */
 export class Archive {
   readonly clusterId: string;
+  readonly shard: number;
   readonly #store: Store;
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #key: ArchiveKey | null;
   readonly #guard: Guard | undefined;
 
-  constructor(store: Store, clusterId: string, key: ArchiveKey | null = null, guard?: Guard) {
+  constructor(store: Store, clusterId: string, key: ArchiveKey | null = null, guard?: Guard, shard = 0) {
+    this.shard = shard;
     this.#guard = guard;
     this.#store = store;
     this.clusterId = clusterId;
     this.#key = key;
   }
 
-  /** Where the cluster's objects are, for messages. */
+  /** Where the shard's objects are, for messages. */
   get url(): string {
-    return `${this.#store.url}/${this.clusterId}`;
+    return `${this.#store.url}/${this.#folder}`;
+  }
+
+  /** Returns the archive of another shard of this cluster. Both use one store, so closing either closes both. */
+  forShard(shard: number): Archive {
+    return shard === this.shard ? this : new Archive(this.#store, this.clusterId, this.#key, this.#guard, shard);
   }
 
   /** Returns a `Lister` for the names of this archive's objects. No request is sent until the lister is used. */
@@ -144,31 +174,52 @@ export class Archive {
   }
 
   /**
-   * Writes a snapshot: first its parts of 8 MiB, one at a time, then its head, then its pointers. If `blocks` does not
-   * match the manifest, rejects with BAD_SNAPSHOT before the head is written, so the snapshot is never listed.
+   * Writes a snapshot: first the chunks that the archive lacks, then its parts of 8 MiB, one at a time, then its head,
+   * then its pointers. If the blocks do not match the manifest, rejects with BAD_SNAPSHOT before the head is written,
+   * so the snapshot is never listed.
    */
-  async putSnapshot(
-    head: SnapshotHead,
-    blocks: AsyncIterable<Uint8Array>,
-    signal?: AbortSignal,
-  ): Promise<SnapshotName> {
-    const name = nameOfSnapshot(head.snapshot);
-    let part = 0;
-    let partBlocks: Uint8Array[] = [];
-    const putPart = (): Promise<void> =>
-      this.#put('part', partKey(uploadOf(name), part++), encodePart(partBlocks), signal);
-    for await (const block of checkedBlocks(head.snapshot, 'the snapshot for the archive', blocks)) {
-      if (partBlocks.push(block) < PART_BLOCKS) continue;
-      await putPart();
-      partBlocks = [];
+  async putSnapshot(head: SnapshotHead, read: ReadSnapshotBlobs, signal?: AbortSignal): Promise<SnapshotName> {
+    const { snapshot, dataBlobs } = head;
+    const name = nameOfSnapshot(snapshot);
+    const shared = await this.#shareChunks(name, chunksOf(snapshot), signal);
+    const chunks = chunksOf(snapshot).map((chunk) => shared.get(chunk.digest) ?? { ...chunk, index: name.index });
+    const lacking = chunks.filter(({ digest }) => !shared.has(digest));
+    const blocks = read(lacking)[Symbol.asyncIterator]();
+    try {
+      for (const chunk of lacking) await this.putChunk(chunk, nextOf(blocks, totalsOf(chunk).blocks), signal);
+      await putInParts(ownBlobOf(snapshot), nextOf(blocks), (part, partBlocks) =>
+        this.#put('part', partKey(uploadOf(name), part), encodePart(partBlocks), signal),
+      );
+    } finally {
+      await blocks.return?.();
     }
-    if (partBlocks.length > 0) await putPart();
-    await this.#put('snapshot', snapshotKey(name), encodeSnapshotHead(head), signal);
+    await this.#put('snapshot', snapshotKey(name), encodeSnapshotHead({ snapshot, dataBlobs, chunks }), signal);
     for (const key of pointerKeys(name)) await this.#put('pointer', key, [], signal);
     return name;
   }
 
-  /** Reads the head of a snapshot. The function `blocks` of the result reads the content, one part at a time. */
+  /** Writes a chunk. Rejects with BAD_SNAPSHOT if `blocks` do not match the chunk's digest. */
+  putChunk(chunk: ArchivedChunk, blocks: AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void> {
+    return putInParts(totalsOf(chunk), blocks, (part, partBlocks) =>
+      this.#put('chunk', chunkKey(chunk, part), partBlocks, signal),
+    );
+  }
+
+  /** Yields the blocks of a chunk. Throws CORRUPT at the end if they do not match the chunk's digest. */
+  chunkBlocks(chunk: ArchivedChunk, signal?: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const getPart = (part: number) => this.#get('chunk', chunkKey(chunk, part), signal, (content) => content);
+    async function* blocks(): AsyncGenerator<Uint8Array, void> {
+      for (let part = 0; part * CHUNK_PART_BYTES < chunk.bytes; part++) {
+        const bytes = await getPart(part);
+        for (let at = 0; at < bytes.length; at += SNAPSHOT_BLOCK_BYTES)
+          yield bytes.subarray(at, at + SNAPSHOT_BLOCK_BYTES);
+      }
+    }
+    const key = chunkKey(chunk, 0);
+    return this.#blaming(key, 'its content does not match its name', checkedBlocks(totalsOf(chunk), key, blocks()));
+  }
+
+  /** Reads the head of a snapshot. The function `blocks` of the result reads the content in a stream. */
   async getSnapshot(name: SnapshotName, signal?: AbortSignal): Promise<ArchivedSnapshot> {
     const head = await this.#get('snapshot', snapshotKey(name), signal, (content) => {
       const found = decodeSnapshotHead(content);
@@ -176,7 +227,10 @@ export class Archive {
         throw new Error('its manifest does not match its name');
       return found;
     });
-    return { ...head, blocks: () => this.#blocks(name, head.snapshot, signal) };
+    const ownBlocks = () => this.#ownBlocks(name, head.snapshot, signal);
+    const joined = () =>
+      this.#blaming(snapshotKey(name), 'its index is malformed', this.#joinChunks(head, ownBlocks(), signal));
+    return { ...head, ownBlocks, blocks: head.snapshot.chunked === undefined ? ownBlocks : joined };
   }
 
   /**
@@ -229,25 +283,8 @@ export class Archive {
    * Reads a range of a data blob with one request, which fetches only the 64 KiB blocks that hold the range. Rejects
    * with CORRUPT if the data blob ends before the range does.
    */
-  async readDataBlob(id: number, offset: number, length: number, signal?: AbortSignal): Promise<Uint8Array> {
-    if (length === 0) return new Uint8Array(0);
-    const key = dataBlobKey(id);
-    const tooShort = (): Error => damaged(this.#path(key), `it ends before byte ${offset + length}`);
-    if (offset + length > MAX_CONTENT_BYTES.dataBlob) throw tooShort();
-    const envelope = this.#envelope(key);
-    const { firstBlock, ...range } = envelope.locate(offset, length);
-    const stored = await this.#read(key, range, signal);
-    try {
-      const start = offset % BLOCK_BYTES;
-      const bytes = envelope.unwrapBlocks(stored, firstBlock).subarray(start, start + length);
-      if (bytes.length < length) throw tooShort();
-      return bytes;
-    } catch (error) {
-      // A wrong encryption key looks like a damaged block. So check the object's header, which throws WRONG_KEY if the
-      // encryption key is the cause.
-      await this.#checkHead(key, signal);
-      throw error;
-    }
+  readDataBlob(id: number, offset: number, length: number, signal?: AbortSignal): Promise<Uint8Array> {
+    return this.#readRange('dataBlob', dataBlobKey(id), { offset, length }, signal);
   }
 
   /** Returns the size of a data blob's content in bytes, or null if the data blob is missing. Sends one request. */
@@ -291,13 +328,73 @@ export class Archive {
     this.#store.close();
   }
 
-  async *#blocks(name: SnapshotName, snapshot: Snapshot, signal?: AbortSignal): AsyncGenerator<Uint8Array, void> {
-    const path = this.#path(snapshotKey(name));
+  /**
+   * Returns, by digest, those of a new snapshot's chunks that the archive has from the previous snapshot, the *parent*.
+   *
+   * Retention may run concurrently, and a store has no locks. So the sharing is announced first, and only then is the
+   * parent's head looked for. Retention works in the opposite order: it deletes old heads, and then reads the
+   * announcements (plan/retention.ts). Either this method finds the parent gone, or retention spares the chunks.
+   */
+  async #shareChunks(name: SnapshotName, chunks: readonly Chunk[], signal?: AbortSignal) {
+    const shared = new Map<string, ArchivedChunk>();
+    if (chunks.length === 0) return shared;
+    const parent = await firstOf(this.lister(signal).snapshotsUntil({ index: name.index - 1 }));
+    if (parent === undefined) return shared;
+    const head = await orFault(this.getSnapshot(parent, signal));
+    const wanted = new Set(chunks.map(({ digest }) => digest));
+    const common = isFault(head) ? [] : head.chunks.filter(({ digest }) => wanted.has(digest));
+    if (common.length === 0) return shared;
+    await this.#put('pointer', parentKey(parent.index, name), [], signal);
+    if (!(await this.has(snapshotKey(parent), signal))) return shared;
+    for await (const [chunk, isThere] of readAhead(common, (each) => this.#hasChunk(each, signal)))
+      if (isThere) shared.set(chunk.digest, chunk);
+    return shared;
+  }
+
+  /** Returns whether each part of a chunk exists and has the right size. Does not read the content. */
+  async #hasChunk(chunk: ArchivedChunk, signal?: AbortSignal): Promise<boolean> {
+    for (let part = 0, left = chunk.bytes; left > 0; part++, left -= CHUNK_PART_BYTES) {
+      const bytes = await this.#store.size(this.#path(chunkKey(chunk, part)), signal);
+      if (bytes !== storedSize(Math.min(left, CHUNK_PART_BYTES), this.#key !== null)) return false;
+    }
+    return true;
+  }
+
+  async *#joinChunks(
+    { snapshot, chunks }: StoredHead,
+    ownBlocks: AsyncIterable<Uint8Array>,
+    signal?: AbortSignal,
+  ): AsyncGenerator<Uint8Array, void> {
+    const index: Uint8Array[] = [];
+    for await (const block of ownBlocks) index.push(block);
+    const byDigest = new Map(chunks.map((chunk) => [chunk.digest, chunk]));
+    const requests = new Semaphore(RANGES_AT_ONCE);
+    const read: ChunkSource['read'] = async ({ digest }, start, bytes) => {
+      const parts: Uint8Array[] = [];
+      for (let at = start; at < start + bytes; at += parts.at(-1)!.length) {
+        const key = chunkKey(byDigest.get(digest)!, Math.floor(at / CHUNK_PART_BYTES));
+        const offset = at % CHUNK_PART_BYTES;
+        const length = Math.min(start + bytes - at, CHUNK_PART_BYTES - offset);
+        parts.push(await requests.run(1, () => this.#readRange('chunk', key, { offset, length }, signal)));
+      }
+      return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+    };
+    yield* joinChunks(snapshot, Buffer.concat(index), { read, copies: [], rangeBytes: RANGE_BYTES });
+  }
+
+  #ownBlocks(name: SnapshotName, snapshot: Snapshot, signal?: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const key = snapshotKey(name);
+    const totals = ownBlobOf(snapshot);
+    const blocks = checkedBlocks(totals, key, this.#uncheckedBlocks(name, totals.blocks, signal));
+    return this.#blaming(key, 'the blocks in its parts do not match its manifest', blocks);
+  }
+
+  /** Passes `blocks` through, and turns BAD_SNAPSHOT into an error which says that the object `key` is damaged. */
+  async *#blaming(key: string, why: string, blocks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
     try {
-      yield* checkedBlocks(snapshot, path, this.#uncheckedBlocks(name, snapshot.blocks, signal));
+      yield* blocks;
     } catch (error) {
-      const isMismatch = isScriptoriumError(error) && error.code === 'BAD_SNAPSHOT';
-      throw isMismatch ? damaged(path, 'the blocks in its parts do not match its manifest', error) : error;
+      throw isScriptoriumError(error) && error.code === 'BAD_SNAPSHOT' ? damaged(this.#path(key), why, error) : error;
     }
   }
 
@@ -333,6 +430,26 @@ export class Archive {
     }
   }
 
+  async #readRange(kind: Kind, key: string, { offset, length }: ByteRange, signal?: AbortSignal): Promise<Uint8Array> {
+    if (length === 0) return new Uint8Array(0);
+    const tooShort = (): Error => damaged(this.#path(key), `it ends before byte ${offset + length}`);
+    if (offset + length > MAX_CONTENT_BYTES[kind]) throw tooShort();
+    const envelope = this.#envelope(key);
+    const { firstBlock, ...range } = envelope.locate(offset, length);
+    const stored = await this.#read(key, range, signal);
+    try {
+      const start = offset % BLOCK_BYTES;
+      const bytes = envelope.unwrapBlocks(stored, firstBlock).subarray(start, start + length);
+      if (bytes.length < length) throw tooShort();
+      return bytes;
+    } catch (error) {
+      // A wrong encryption key looks like a damaged block. So check the object's header, which throws WRONG_KEY if the
+      // encryption key is the cause.
+      await this.#checkHead(key, signal);
+      throw error;
+    }
+  }
+
   async #checkHead(key: string, signal?: AbortSignal): Promise<void> {
     this.#envelope(key).checkHead(await this.#read(key, { offset: 0, length: HEAD_BYTES }, signal));
   }
@@ -348,6 +465,34 @@ export class Archive {
   }
 
   #path(key: string): string {
-    return `${this.clusterId}/${key}`;
+    return `${this.#folder}/${key}`;
   }
+
+  get #folder(): string {
+    return this.shard === 0 ? this.clusterId : `${this.clusterId}/shards/${this.shard}`;
+  }
+}
+
+/** Yields the next `count` items of an iterator, or all that are left. The iterator stays open. */
+async function* nextOf<Item>(items: AsyncIterator<Item>, count = Number.POSITIVE_INFINITY): AsyncGenerator<Item, void> {
+  for (let left = count; left > 0; left--) {
+    const { done, value } = await items.next();
+    if (done === true) return;
+    yield value;
+  }
+}
+
+/** Calls `put` for each part. If the blocks are not as expected, rejects with BAD_SNAPSHOT before the last call. */
+async function putInParts(
+  expected: Totals,
+  blocks: AsyncIterable<Uint8Array>,
+  put: (part: number, blocks: readonly Uint8Array[]) => Promise<void>,
+): Promise<void> {
+  const waiting: Uint8Array[] = [];
+  let part = 0;
+  for await (const block of checkedBlocks(expected, 'the snapshot for the archive', blocks)) {
+    if (waiting.length === PART_BLOCKS) await put(part++, waiting.splice(0));
+    waiting.push(block);
+  }
+  if (waiting.length > 0) await put(part, waiting);
 }

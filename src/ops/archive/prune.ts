@@ -43,7 +43,7 @@ export async function prune(archive: Archive, { days, nowMillis, signal }: Prune
 /** Checks the snapshot `name`, deletes what it replaces, and returns the number of deleted objects. */
 async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: number, signal?: AbortSignal) {
   const lister = archive.lister(signal);
-  const { dataBlobs, blocks } = await archive.getSnapshot(name, signal);
+  const { dataBlobs, chunks, blocks } = await archive.getSnapshot(name, signal);
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
     const listed = await lister.dataBlobsAmong(dataBlobs.live);
@@ -55,7 +55,7 @@ async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: numb
     for (const id of dataBlobs.live) if (id >= logStart || !listed.has(id)) await archive.getDataBlob(id, signal);
   };
   let deleted = 0;
-  for await (const keys of replacedBy(lister.objects, { name, dataBlobs }, nowMillis)) {
+  for await (const keys of replacedBy(lister.objects, { name, dataBlobs, chunks }, nowMillis)) {
     if (deleted === 0) await check();
     await archive.delete(keys, signal);
     deleted += keys.length;

@@ -4,7 +4,6 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { MachineCode } from '../../core/types.ts';
 import { versionOf } from '../../node/machine/code.ts';
 import { decodeBundle, type StoredBundle } from '../../node/machine/programs/stored-bundle.ts';
-import type { Archive } from './archive.ts';
 
 /** The number of concurrent reads. An archive has many small objects, so serial reads would be bound by latency. */
 const READ_AHEAD = 6;
@@ -42,7 +41,11 @@ export const hasBundle = (code: MachineCode | null | undefined): code is Machine
   code != null && versionOf(code) === null;
 
 /** Reads a bundle from the archive. Rejects with CORRUPT if its code does not have the given hash. */
-export async function checkedBundle(archive: Archive, hash: string, signal?: AbortSignal): Promise<StoredBundle> {
+export async function checkedBundle(
+  archive: { getBundle(hash: string, signal?: AbortSignal): Promise<StoredBundle> },
+  hash: string,
+  signal?: AbortSignal,
+): Promise<StoredBundle> {
   const bundle = await archive.getBundle(hash, signal);
   if (decodeBundle(bundle, hash) !== null) return bundle;
   throw new ScriptoriumError('CORRUPT', `the bundle ${hash} in the archive is damaged: it does not match its hash`);

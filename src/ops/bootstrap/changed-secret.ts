@@ -65,14 +65,18 @@ async function signAgain(volume: Volume, own: Credentials, recorded: readonly X5
   const verifier = Credentials.inMemory({ key: `${key}`, certificates: `${cert}`, bundle }, silentLogger);
   const offline = await OfflineJournal.open(volume.directory, volume.allowBuffered);
   try {
-    const all = await (await StoppedScribe.of(offline)).bundles();
-    const trusted = all.filter((stored) => whyNotSigned(verifier, stored.bytes, signatureOf(stored)) === null);
-    const current = new Set(trusted.filter((stored) => hasOwnIssuer(own, signatureOf(stored))).map(hashOf));
-    const outdated = new Map(trusted.map((stored) => [hashOf(stored), stored]));
-    for (const hash of current) outdated.delete(hash);
-    for (const stored of outdated.values())
-      await offline.storeBundle(withSignature(stored, signCode(own, stored.bytes)));
-    return outdated.size;
+    let count = 0;
+    for (const shard of offline.allShards()) {
+      const all = await (await StoppedScribe.of(shard)).bundles();
+      const trusted = all.filter((stored) => whyNotSigned(verifier, stored.bytes, signatureOf(stored)) === null);
+      const current = new Set(trusted.filter((stored) => hasOwnIssuer(own, signatureOf(stored))).map(hashOf));
+      const outdated = new Map(trusted.map((stored) => [hashOf(stored), stored]));
+      for (const hash of current) outdated.delete(hash);
+      for (const stored of outdated.values())
+        await shard.storeBundle(withSignature(stored, signCode(own, stored.bytes)));
+      count += outdated.size;
+    }
+    return count;
   } finally {
     await offline.journal.close();
   }

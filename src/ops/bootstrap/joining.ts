@@ -7,8 +7,9 @@
  * if all of this holds:
  * - Another node lists it. Otherwise a node that was scaled away would come back whenever it restarts.
  * - It has been restarted since the removal, or was off all lists for a time. Otherwise it would undo `members remove`.
- * - A quorum of the voters has all data, so that the scribe's copy is not needed.
+ * - A quorum of the voters has all data, in every shard, so that the scribe's copy is not needed.
  * - The cluster's log has the scribe's last committed entry. The voters might have been restored from old copies.
+ * - Every shard of a named machine has removed the scribe too, and has its entries on a quorum (spare-disk.ts).
  */
 
 import { NOT_A_MEMBER } from '../../base/alarms/kinds.ts';
@@ -16,9 +17,11 @@ import { systemClock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import { isMember, membersOf, votersOf } from '../../core/quorum.ts';
+import { shardNumbered } from '../../core/shards.ts';
 import type { Configuration, ScribeMember } from '../../core/types.ts';
 import { namesWorker } from '../../net/address.ts';
 import { askToJoin, type JoinAnswer } from '../../net/rpc/ask-to-join.ts';
+import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import { reaches } from '../../net/status/zones.ts';
 import { Client } from '../../node/client/client.ts';
@@ -27,6 +30,7 @@ import { SINCE } from '../../wire/protocols.ts';
 import { type Contacts, findLeader, type Leader } from '../operator/control/members.ts';
 import { beginDiscarding, foreignFilesIn } from './discarding.ts';
 import type { PeerWaiter } from './peer-waiter.ts';
+import { shardThatNeeds } from './spare-disk.ts';
 
 /** How often a voter checks that it still follows a leader. A voter that does not may have been removed. */
 const CHECK_MILLIS = 2000;
@@ -115,7 +119,7 @@ export class Joining {
       this.#isNewcomer ||= answer.isMember && state === 'joining';
       this.#wasUnlisted &&= !answer.isMember;
       if (answer.isMember) return COPYING;
-      return this.#isNewcomer ? answer.why : await this.#afterRemoval(answer);
+      return this.#isNewcomer ? answer.why : await this.#afterRemoval(answer, contacts);
     } catch (error) {
       signal.throwIfAborted();
       this.#leader = null;
@@ -126,7 +130,7 @@ export class Joining {
   }
 
   /** Decides whether a scribe that is no member, but has a log, may empty its directory. */
-  async #afterRemoval(answer: JoinAnswer): Promise<string | typeof DISCARDING> {
+  async #afterRemoval(answer: JoinAnswer, contacts: Contacts): Promise<string | typeof DISCARDING> {
     const { scribe, directory, log } = this.#options;
     const status = scribe.status();
     // A deposed leader may not know that this scribe has become a member.
@@ -142,6 +146,9 @@ export class Joining {
         'this scribe is no member, but keeps its data, because it has committed entries that the voters lack; ' +
         `the voters may have been restored from old copies, so save ${directory} before you give this node an empty one`
       );
+    const needy = await shardThatNeedsScribe(status, contacts);
+    if (needy !== null)
+      return `${REMOVED}, but keeps its old data until the shard ${needy} has removed it too; that shard needs a running worker`;
     // A blank scribe without peers would form a second cluster.
     if ((status.peers?.length ?? 0) < 2) return `${REMOVED}, and joins again once it is started with its peers`;
     const foreign = await foreignFilesIn(directory);
@@ -155,6 +162,17 @@ export class Joining {
 }
 
 const DISCARDING = Symbol('the directory is marked for discarding');
+
+/** Returns the label of a shard that may still need this scribe's disk; null if there is none. */
+async function shardThatNeedsScribe(status: ScribeStatus, contacts: Contacts): Promise<string | null> {
+  const { storageUuid, shards = [], configuration } = status;
+  const held = shards.filter(({ durableIndex }) => durableIndex > 0);
+  if (held.length === 0) return null;
+  const disk = { storageUuid, shards: held.map(({ shard, commitIndex: index }) => ({ shard, index })) };
+  const scribes = scribesAmong(await askEach(contacts.scribes, contacts)).map((found) => found.status);
+  const shard = shardThatNeeds(disk, scribes, { mayStayVoter: false });
+  return shard === null ? null : (shardNumbered(configuration, shard)?.label ?? String(shard));
+}
 
 /** Settles like `work`, or rejects as soon as `signal` is aborted. A silent host must not delay the node's stop. */
 function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
@@ -183,12 +201,13 @@ const isAlone = ({ configuration, storageUuid }: ScribeStatus): boolean =>
  * @param isInvited - Whether the scribe has been restarted since its removal, or has been off all lists since.
  */
 function whyStaysOut(
-  { isListed, isDispensable }: Pick<JoinAnswer, 'isListed' | 'isDispensable'>,
+  { isListed, isDispensable, shardLag }: Pick<JoinAnswer, 'isListed' | 'isDispensable' | 'shardLag'>,
   isInvited: boolean,
 ): string | null {
   if (isListed !== true) return 'and no other node lists it; stop this node, or add it to the peers of the other nodes';
   if (!isInvited)
     return 'but other nodes list it; take it off their peers and stop it, or restart it to make it join again';
+  if (!isDispensable && shardLag !== undefined) return `and keeps its old data, because ${shardLag}`;
   return isDispensable ? null : 'and keeps its old data until a quorum of the voters is known to have all data';
 }
 

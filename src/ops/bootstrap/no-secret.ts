@@ -93,9 +93,10 @@ export async function takeFirstSecret(
   if (credentials?.name.role !== 'worker') return; // only a worker's signature counts
   const offline = await OfflineJournal.open(directory, allowBuffered);
   try {
-    for (const bundle of await (await StoppedScribe.of(offline)).bundles())
-      if (signatureOf(bundle) === '')
-        await offline.storeBundle(withSignature(bundle, signCode(credentials, bundle.bytes)));
+    for (const shard of offline.allShards())
+      for (const bundle of await (await StoppedScribe.of(shard)).bundles())
+        if (signatureOf(bundle) === '')
+          await shard.storeBundle(withSignature(bundle, signCode(credentials, bundle.bytes)));
     await removeFile(clusterFileIn(directory));
     await removeFile(mark);
   } finally {

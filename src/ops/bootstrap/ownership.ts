@@ -23,6 +23,7 @@ import { type MetScribe, newestAmong } from '../operator/control/members.ts';
 import { describe, type Peer } from './forming.ts';
 import { answerPeers } from './peer-query.ts';
 import type { Peering } from './peering.ts';
+import { shardThatNeeds } from './spare-disk.ts';
 import { type Formatted, type LocalVolume, notOwn } from './volume.ts';
 
 /** Resolves when the scribe may start. Rejects with WRONG_IDENTITY or BAD_OPTION if it must not. */
@@ -126,19 +127,24 @@ async function ruleOutCopies(peering: Peering, localVolume: LocalVolume, formatt
 
 /**
  * Returns the error for a directory whose disk also runs at `otherAddress`. Either of the two directories may be the
- * original. So the error advises an empty directory only if the other voters are up to date and form a quorum.
+ * original. So the error advises an empty directory only if the other voters are up to date and form a quorum, in
+ * every shard.
  */
 function copyError(
   peering: Peering,
   localVolume: LocalVolume,
-  { scribeId, storageUuid }: Formatted,
+  { scribeId, storageUuid, shards }: Formatted,
   otherAddress: string,
   met: readonly MetScribe[],
 ): ScriptoriumError {
   const configuration = newestAmong(met);
   const hasData = (uuid: string): boolean =>
     uuid !== storageUuid && met.some(({ status }) => status.storageUuid === uuid && status.notReady === null);
-  const isSpare = configuration !== null && isVoteQuorum(configuration, hasData);
+  const statuses = met.map(({ status }) => status);
+  const isSpare =
+    configuration !== null &&
+    isVoteQuorum(configuration, hasData) &&
+    shardThatNeeds({ storageUuid, shards }, statuses, { mayStayVoter: true }) === null;
   const why = `holds scribe ${scribeId}, which also runs at ${otherAddress}, so one of the two directories is a copy`;
   return notOwn(peering, localVolume, why, isSpare);
 }

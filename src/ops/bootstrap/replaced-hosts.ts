@@ -12,8 +12,12 @@
  *
  * The leader also removes a running voter once all other nodes have taken it off their lists. The rollout waits for
  * that too, because stopping the voter before then could end the quorum, as when two nodes become one.
+ *
+ * The other shards follow such a change a little later. A node that is not ready stays so until they all have (R36). A
+ * node that serves goes on serving, so that one lagging shard does not take the others out of the load balancer.
  */
 
+import { describeLag, laggingShards } from '../../core/shard-lag.ts';
 import type { ScribeMember, StorageUuid } from '../../core/types.ts';
 import { hostAndPort } from '../../net/address.ts';
 import { askEach, isScribe, scribesAmong } from '../../net/rpc/status-queries.ts';
@@ -128,6 +132,11 @@ export function listIn(address: string, status: ScribeStatus | WorkerStatus): Li
   };
 }
 
+/** Returns which shards lack the voters of shard 0, as far as this scribe knows; null if none does. */
+function whyShardsLag({ cluster, shards = [] }: ScribeStatus): string | null {
+  return cluster === undefined ? null : describeLag(laggingShards(cluster.voters, cluster, shards));
+}
+
 interface ReplacedHostsOptions {
   readonly peering: Peering;
   readonly scribe: ScribeNode;
@@ -144,6 +153,8 @@ export class ReplacedHosts {
   /** The scribes that have answered the last poll. */
   #answered = new Set<StorageUuid>();
   #hasServed = false;
+  /** The last result of `whyNotReady` was null. */
+  #isReady = false;
 
   constructor(options: ReplacedHostsOptions) {
     this.#options = options;
@@ -169,8 +180,14 @@ export class ReplacedHosts {
     this.#lists = [listIn(own.address, scribe.status()), ...answers];
   }
 
-  /** Returns the result of `whyHeldBack`. Call this only if nothing else keeps the node from being ready. */
+  /** Returns why a replaced host still counts. Call this only if nothing else keeps the node from being ready. */
   whyNotReady(worker: WorkerNode | null): string | null {
+    const why = this.#whyHeldBack(worker) ?? (this.#isReady ? null : whyShardsLag(this.#options.scribe.status()));
+    this.#isReady = why === null;
+    return why;
+  }
+
+  #whyHeldBack(worker: WorkerNode | null): string | null {
     const { scribe, own, peerCount } = this.#options;
     // The worker's links show that a scribe has died sooner than the next poll does.
     const view = worker?.summary.clusterView;

@@ -34,6 +34,7 @@ import { nameFor } from './naming.ts';
 import { answerPeers } from './peer-query.ts';
 import type { Peering } from './peering.ts';
 import { peerAt } from './peers.ts';
+import type { HeldShard } from './spare-disk.ts';
 
 const SCHEMA = 1;
 /**
@@ -63,6 +64,8 @@ export interface Formatted extends JournalIdentity {
   /** The newest configuration on this disk. It has no members and the index 0 if no configuration can be read. */
   readonly configuration: IndexedConfiguration;
   readonly lastIndex: Index;
+  /** The logs of the named machines' shards that have entries, each with its last index. */
+  readonly shards: readonly HeldShard[];
 }
 
 /**
@@ -106,7 +109,11 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
     const configuration = newest?.configuration
       ? { ...newest.configuration, index: newest.id.index }
       : { scribes: [], index: 0 };
-    return { ...offline.journal.identity, configuration, lastIndex: tail.index };
+    const shards = offline.journal
+      .sublogs()
+      .map((shard) => ({ shard, index: offline.journal.sublog(shard).tail.index }))
+      .filter(({ shard, index }) => shard !== CLUSTER_SUBLOG && index > 0);
+    return { ...offline.journal.identity, configuration, lastIndex: tail.index, shards };
   } finally {
     await offline.journal.close();
   }
@@ -128,7 +135,7 @@ export async function form(
 ): Promise<void> {
   const { waiter, log, names } = peering;
   const { directory, allowBuffered, segmentBytes } = localVolume;
-  const format = { allowBuffered, ...(segmentBytes !== undefined && { segmentBytes }) };
+  const format = { allowBuffered, defersZeros: true, ...(segmentBytes !== undefined && { segmentBytes }) };
   const certified = peering.certificates?.nameOf('scribe');
   const own = { ...localVolume.own, ...(certified && { scribeId: certified.id }) };
   const ban = banOf(localVolume, certified);

@@ -26,6 +26,7 @@ const MAIN = `
 <figure><h2>Time until a write is durable</h2><div id="commits"></div></figure>
 <figure><h2>Time until each scribe confirms a write</h2><div id="delays"></div></figure>
 </div>
+<section id="machines" hidden><h2>Shards: the logs of named machines</h2><table class="servers" id="shards"></table></section>
 <section><h2>Scribes: they store the log</h2><table class="servers" id="scribes"></table></section>
 <div class="columns">
 <section><h2>Workers: they run the state machine</h2><table class="servers" id="workers"></table></section>

@@ -1,5 +1,5 @@
 /**
- * Reads and writes the blobs on one disk. A blob is a data blob, a snapshot or a bundle of code. It is stored as a
+ * Reads and writes the blobs of a shard. A blob is a data blob, a snapshot or a bundle of code. It is stored as a
  * sequence of 4 KiB blocks, each with a checksum that is checked on every read. A "copy" is what this disk has of one
  * blob. This is the main file of the folder. It is used by a running scribe (src/node/scribe/blobs) and by the offline
  * tools, and those callers decide which blobs to keep.
@@ -48,9 +48,9 @@ import {
 } from '../../wire/data-blob.ts';
 import type { Totals } from '../../wire/objects.ts';
 import { cannotRead, codeOf, unlessAbsent } from '../file-errors.ts';
-import { BlobFolder, FRAMING_BYTES } from './folder.ts';
-import { KeptSegments, type Run } from './kept-segments.ts';
-import { type OpenFile, OpenFiles } from './open-files.ts';
+import { type BlobFolder, FRAMING_BYTES, shardsAmong } from './folder.ts';
+import { KeptSegments, type Run, type ShardSegments } from './kept-segments.ts';
+import { type OpenFile, OpenFiles, type Paths } from './open-files.ts';
 
 const CATALOG_FILE = 'CATALOG';
 /** Checksums are read from the disk, and cached, for this many blocks at a time. */
@@ -93,29 +93,61 @@ class Copy {
   }
 }
 
+/** Hears where on the disk the blocks of each data blob lie. */
+interface PlaceWatcher {
+  /** The data blob now has no runs, and `ownBlocks` blocks in its own file. That is 0 if it has no such file. */
+  reset(dataBlob: number, ownBlocks: number): void;
+  /** The data blob has gained this run, or the run has moved. */
+  added(run: Run): void;
+}
+
 /** Completes a written file, and makes it this disk's copy of the blob `id`, in place of any earlier copy. */
 export type Finish = (id: BlobId) => Promise<void>;
 
+/** One shard's part of a `BlobDisk`. */
+export interface ShardBlobDisk {
+  readonly folder: BlobFolder;
+  readonly openFiles: OpenFiles;
+  readonly kept: ShardSegments;
+}
+
 /**
- * The parts of `BlobFiles` that must exist only once for each disk. That matters most for `KeptSegments`, which deletes
- * a kept segment when it knows of no data blob in it. With two instances, one would delete segments that hold data
- * blobs known only to the other. The constructor does no I/O.
+ * The blobs of all shards on one disk. A disk must have only one instance, because the shards share the kept segments.
+ * With two instances, one would delete segments that hold data blobs known only to the other. The constructor does no
+ * I/O.
  */
 export class BlobDisk {
-  readonly folder: BlobFolder;
-  readonly openFiles = new OpenFiles();
   readonly kept: KeptSegments;
+  readonly #openFiles = new OpenFiles();
 
   constructor(directory: string, clusterId: string) {
-    this.folder = new BlobFolder(directory, clusterId);
-    this.kept = new KeptSegments(this.folder, this.openFiles);
+    this.kept = new KeptSegments(directory, clusterId, this.#openFiles);
+  }
+
+  /** Returns the argument of `BlobFiles.openOn`. The shard's folder is created with the shard's first file. */
+  forShard(shard: number): ShardBlobDisk {
+    const kept = this.kept.forShard(shard);
+    return { folder: kept.folder, openFiles: this.#openFiles, kept };
+  }
+
+  /** Resolves with shard 0 and all shards that have a folder, in ascending order. */
+  async shards(): Promise<number[]> {
+    return shardsAmong(await this.forShard(0).folder.names());
+  }
+
+  /**
+   * Deletes all blobs of a shard other than 0, and the kept segments that no other shard needs. The shard's `BlobFiles`
+   * must be closed, or never have been opened. After a crash or a failure, call it again.
+   */
+  removeShard(shard: number): Promise<void> {
+    return this.kept.removeShard(shard);
   }
 }
 
-/** The blobs on one disk. Methods that write reject with NO_SPACE, READ_ONLY, IO_ERROR or another file system error. */
+/** One shard's blobs. Methods that write reject with NO_SPACE, READ_ONLY, IO_ERROR or another file system error. */
 export class BlobFiles {
   readonly folder: BlobFolder;
-  readonly kept: KeptSegments;
+  readonly kept: ShardSegments;
   /** The catalog (the list of needed data blobs) that was last passed to `retain`, or was found on the disk. */
   catalog = NO_CATALOG;
   /** Called when a copy is first found damaged. */
@@ -129,20 +161,24 @@ export class BlobFiles {
   readonly #reading = new Semaphore(8);
   /** For each blob whose file is being replaced: a promise that resolves when the replacement has ended. */
   readonly #renaming = new Map<BlobId, Promise<void>>();
+  /** The reads that have a file open. */
+  readonly #runningReads = new Set<Promise<unknown>>();
+  #watcher: PlaceWatcher | null = null;
+  #isClosed = false;
 
-  private constructor({ folder, kept, openFiles }: BlobDisk) {
+  private constructor({ folder, kept, openFiles }: ShardBlobDisk) {
     this.folder = folder;
     this.kept = kept;
     this.#open = openFiles;
   }
 
-  /** Like `openOn`, for a caller that has no `BlobDisk` yet. */
-  static open(directory: string, clusterId: string): Promise<BlobFiles> {
-    return BlobFiles.openOn(new BlobDisk(directory, clusterId));
+  /** Like `openOn`, for a tool that has no `BlobDisk` and deletes no kept segments. */
+  static open(directory: string, clusterId: string, shard = 0): Promise<BlobFiles> {
+    return BlobFiles.openOn(new BlobDisk(directory, clusterId).forShard(shard));
   }
 
   /** Finds the blobs on the disk, without changing anything there. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
-  static async openOn(disk: BlobDisk): Promise<BlobFiles> {
+  static async openOn(disk: ShardBlobDisk): Promise<BlobFiles> {
     const files = new BlobFiles(disk);
     await files.#load().catch((cause: unknown) => Promise.reject(cannotRead(files.folder.pathOf(), cause)));
     return files;
@@ -158,6 +194,13 @@ export class BlobFiles {
         ? { id, size: blocks * BLOB_BLOCK_BYTES, isWhole, lastIndex: runs.at(-1)?.index ?? 0 }
         : [],
     );
+  }
+
+  /** The size of all blobs' own files. The blocks that lie in the journal's segments do not count. */
+  get ownBytes(): number {
+    let blocks = 0;
+    for (const { ownBlocks } of this.#copies.values()) blocks += ownBlocks;
+    return pieceBytesOf(blocks);
   }
 
   find(id: BlobId): Readonly<Pick<Copy, 'blocks' | 'isDamaged' | 'isWhole'>> | undefined {
@@ -178,6 +221,21 @@ export class BlobFiles {
       copy!.runs[copy!.runs.indexOf(known)] = run;
       this.kept.add(run, known);
     } else if (this.#takes(run)) this.kept.add(run);
+    else return;
+    this.#watcher?.added(run);
+  }
+
+  /** Tells `watcher` the places of all data blobs now, and afterwards each change. There can be only one watcher. */
+  watchPlaces(watcher: PlaceWatcher): void {
+    this.#watcher = watcher;
+    for (const id of this.#copies.keys()) this.#reportPlaces(id);
+  }
+
+  #reportPlaces(id: BlobId): void {
+    if (typeof id !== 'number') return;
+    const copy = this.#copies.get(id);
+    this.#watcher?.reset(id, copy?.ownBlocks ?? 0);
+    for (const run of copy?.runs ?? []) this.#watcher?.added(run);
   }
 
   /** Stores the blob `id` durably in its own file. The checksums of `pieces` must have been checked. */
@@ -218,6 +276,7 @@ export class BlobFiles {
           runs.filter((run) => run.block + run.blocks > blocks),
         ),
       );
+      this.#reportPlaces(id);
       this.kept.drop(runs.filter((run) => run.block + run.blocks <= blocks));
       await this.#open.close(this.#pathOf(id));
     };
@@ -270,18 +329,23 @@ export class BlobFiles {
    * @param totals - If given, the size and the hash that the content must have.
    */
   async verify(id: BlobId, read: (bytes: number) => unknown = () => {}, totals?: Totals): Promise<void> {
-    const path = this.#pathOf(id);
-    await this.#open.close(path);
-    await this.#notingDamage(id, async ({ ownBlocks }) => {
-      const trailer = (file: OpenFile) => file.remembered(pieceBytesOf(ownBlocks), FRAMING_BYTES);
-      if (ownBlocks > 0 && Buffer.compare(await this.#open.use([path], trailer), this.folder.framed()) !== 0)
-        throw new ScriptoriumError('CORRUPT', "the file's trailer is wrong");
-    });
+    await this.probe(id);
     const readAll = async (pieces: Pieces): Promise<void> => {
       for await (const { data } of pieces) await read(data.length);
     };
     if (totals === undefined) await readAll(this.pieces(id));
     else await this.#notingDamage(id, () => readAll(checkedPieces(totals, this.pieces(id))));
+  }
+
+  /** Checks that the file of a copy still exists and has its full length. Rejects like `BlobFiles.read`. */
+  async probe(id: BlobId): Promise<void> {
+    const path = this.#pathOf(id);
+    await this.#open.close(path);
+    await this.#notingDamage(id, async ({ ownBlocks }) => {
+      const trailer = (file: OpenFile) => file.remembered(pieceBytesOf(ownBlocks), FRAMING_BYTES);
+      if (ownBlocks > 0 && Buffer.compare(await this.#useFile([path], trailer), this.folder.framed()) !== 0)
+        throw new ScriptoriumError('CORRUPT', "the file's trailer is wrong");
+    });
   }
 
   /**
@@ -303,12 +367,18 @@ export class BlobFiles {
   async remove(id: BlobId): Promise<void> {
     this.kept.drop(this.#copies.get(id)?.runs ?? []);
     this.#copies.delete(id);
+    this.#reportPlaces(id);
     await this.#open.close(this.#pathOf(id));
     await this.folder.remove(blobFileName(id));
   }
 
-  /** Closes the cached files, which would otherwise stay open for up to a second, and waits for pending changes. */
+  /**
+   * Resolves when no file is open for reading, and pending changes have ended. A read that needs a file from now on
+   * rejects with CLOSED, even if it has begun earlier.
+   */
   async close(): Promise<void> {
+    this.#isClosed = true;
+    if (this.#runningReads.size > 0) await Promise.allSettled(this.#runningReads);
     await Promise.all([this.#open.closeAll(), this.folder.settled()]);
   }
 
@@ -331,7 +401,7 @@ export class BlobFiles {
         `${this.folder.directory}/packs was written by an earlier build; run that build on this directory`,
       );
     const isDead = deadBy(this.catalog);
-    await this.kept.load([...names, ...beside], (run) => !isDead(run.dataBlob) && this.#takes(run));
+    await this.kept.load(names, beside, (run) => !isDead(run.dataBlob) && this.#takes(run));
   }
 
   /** Adds `run` to the copy of its data blob. Returns false, and adds nothing, if the copy has those blocks already. */
@@ -370,7 +440,7 @@ export class BlobFiles {
     const tableStart = start - (start % TABLE_BLOCKS);
     const tableEnd = Math.min(tableStart + TABLE_BLOCKS, run.blocks);
     const piece = partOf(rest, 0, tableEnd - start);
-    await this.#open.use(run.segment === null ? [this.#pathOf(id)] : this.kept.pathsOf(run.segment), async (file) => {
+    await this.#useFile(run.segment === null ? [this.#pathOf(id)] : this.kept.pathsOf(run.segment), async (file) => {
       const tableAt = run.position + run.blocks * BLOB_BLOCK_BYTES + tableStart * SUM_BYTES;
       const [table] = await allEnded([
         file.remembered(tableAt, (tableEnd - tableStart) * SUM_BYTES),
@@ -401,6 +471,15 @@ export class BlobFiles {
       if (isFirst) this.onDamage(id, why);
       throw new ScriptoriumError('CORRUPT', why, { cause });
     }
+  }
+
+  #useFile<T>(paths: Paths, read: (file: OpenFile) => Promise<T>): Promise<T> {
+    if (this.#isClosed) throw new ScriptoriumError('CLOSED', 'the scribe has stopped, and reads no more blobs');
+    const running = this.#open.use(paths, read);
+    const forget = (): boolean => this.#runningReads.delete(running);
+    this.#runningReads.add(running);
+    running.then(forget, forget);
+    return running;
   }
 
   #copyOf(id: BlobId): Copy {

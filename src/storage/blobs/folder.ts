@@ -1,6 +1,6 @@
 /**
- * Manages the folder `blobs` beside a journal. The journal's lock protects this folder too. Apart from the blobs, it
- * holds:
+ * Manages the folder of one shard's blobs. That is `blobs` beside the journal for shard 0, and `blobs/N` for shard N.
+ * The journal's lock protects these folders too. Apart from the blobs, a folder holds:
  * - Small metadata files. Each has two copies of its content, so that it survives damage to one of them.
  * - The reserve: a file that only occupies space. To free a full disk, a scribe drops the start of its log, but it must
  *   first store a new snapshot. The reserve provides the space for that snapshot, and for the compaction of data blobs.
@@ -23,6 +23,7 @@ export const BLOBS_FOLDER = 'blobs';
 const RESERVE = 'RESERVE';
 const UNFINISHED = '.unfinished';
 const METADATA = /^CATALOG$|\.(index|label)$/;
+const SHARD_FOLDER = /^[1-9]\d{0,14}$/;
 const MAGIC = Buffer.from('SCRIBLOB');
 const VERSION = 1;
 /**
@@ -30,26 +31,36 @@ const VERSION = 1;
  */
 export const FRAMING_BYTES = 32;
 
+/** Returns the numbers of the shards that may have blobs, given the names in the folder `blobs`. Shard 0 is first. */
+export const shardsAmong = (names: readonly string[]): number[] =>
+  [0, ...names.filter((name) => SHARD_FOLDER.test(name)).map(Number)].sort((one, other) => one - other);
+
 export class BlobFolder {
   readonly directory: string;
   readonly clusterId: string;
+  readonly shard: number;
   /** The current size of the reserve. */
   reservedBytes = 0;
   /** Changes to files run one at a time. Otherwise `scrub` could overwrite a newer change with the old content. */
   readonly #changing = new Semaphore(1);
   readonly #reserving = new Semaphore(1);
+  /** The folder `blobs`, if this is the folder of a shard other than 0. */
+  readonly #parent: BlobFolder | null;
   #isMade = false;
+  #isDeleted = false;
   #newFiles = 0;
   /** False if a resize of the reserve has failed for lack of space, and none has succeeded since. */
   #hasRoom = true;
 
-  constructor(directory: string, clusterId: string) {
+  constructor(directory: string, clusterId: string, shard = 0) {
     this.directory = directory;
     this.clusterId = clusterId;
+    this.shard = shard;
+    this.#parent = shard === 0 ? null : new BlobFolder(directory, clusterId);
   }
 
   pathOf(name = ''): string {
-    return join(this.directory, BLOBS_FOLDER, name);
+    return join(this.directory, BLOBS_FOLDER, this.shard === 0 ? '' : String(this.shard), name);
   }
 
   async names(): Promise<string[]> {
@@ -66,6 +77,16 @@ export class BlobFolder {
 
   remove(name: string): Promise<void> {
     return this.#changing.run(1, () => rm(this.pathOf(name), { force: true }));
+  }
+
+  /** Deletes the folder of a shard other than 0 with all its files, durably. Later writes reject with CLOSED. */
+  async removeAll(): Promise<void> {
+    assert(this.#parent !== null, 'the folder of shard 0 is never deleted');
+    this.#isDeleted = true;
+    await this.settled();
+    await rm(this.pathOf(), { recursive: true, force: true });
+    this.reservedBytes = 0;
+    await unlessAbsent(syncFolder(this.#parent.pathOf()));
   }
 
   /**
@@ -106,6 +127,11 @@ export class BlobFolder {
    */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {
+      if (bytes === 0) {
+        await rm(this.pathOf(RESERVE), { force: true });
+        this.reservedBytes = 0;
+        return;
+      }
       await this.#make();
       const file = await open(this.pathOf(RESERVE), 'a+', 0o600);
       try {
@@ -124,6 +150,19 @@ export class BlobFolder {
         if (['NO_SPACE', 'ENOSPC'].includes(codeOf(error))) this.#hasRoom = false;
       }
       return this.#hasRoom;
+    });
+  }
+
+  /**
+   * Shrinks the reserve by up to `bytes`, for a chunk that is about to be written. A chunk must not take over the whole
+   * reserve, because the journal could then use up the space that the snapshot's other chunks need.
+   */
+  spendReserve(bytes: number): Promise<void> {
+    return this.#reserving.run(1, async () => {
+      if (this.reservedBytes === 0) return;
+      this.reservedBytes = Math.max(0, this.reservedBytes - bytes);
+      const file = await unlessAbsent(open(this.pathOf(RESERVE), 'r+'));
+      await file?.truncate(this.reservedBytes).finally(() => file.close());
     });
   }
 
@@ -204,13 +243,15 @@ export class BlobFolder {
    * no scribe would ever find a blob that was stored in a new directory of that name (S56).
    */
   async #make(): Promise<void> {
+    if (this.#isDeleted) throw new ScriptoriumError('CLOSED', `shard ${this.shard} was deleted from this scribe`);
+    if (this.#parent !== null) await this.#parent.#make();
     try {
       await mkdir(this.pathOf(), { mode: 0o700 });
       this.#isMade = false;
     } catch (error) {
       if (codeOf(error) !== 'EEXIST') throw cannotMake(this.pathOf(), error);
     }
-    if (!this.#isMade) await making(this.pathOf(), syncFolder(this.directory));
+    if (!this.#isMade) await making(this.pathOf(), syncFolder(this.#parent?.pathOf() ?? this.directory));
     this.#isMade = true;
   }
 }

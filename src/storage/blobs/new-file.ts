@@ -8,6 +8,7 @@ import { dirname } from 'node:path';
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { assert } from '../../core/assert.ts';
 import { isUnsupported, making } from '../file-errors.ts';
+import { syncData, syncFile } from '../sync-file.ts';
 import { ALIGNMENT, alignedIn, refusesDirectIo } from './open-files.ts';
 
 /**
@@ -70,8 +71,9 @@ export class NewFile {
     return explained(path, async () => {
       await this.#writeStage();
       assert(this.#stagedBytes === 0, 'all bytes of a file are written before it is fsynced and renamed');
-      if (this.#isAllocated) await this.#file?.truncate(this.#writtenBytes);
-      await this.#file?.datasync();
+      const file = this.#file;
+      if (this.#isAllocated) await file?.truncate(this.#writtenBytes);
+      if (file) await syncData(file);
       await rename(this.#temporary, path);
       this.#isFinished = true;
       await syncFolder(dirname(path));
@@ -94,7 +96,7 @@ export class NewFile {
     const start = this.#writtenBytes;
     const length = this.#stagedBytes;
     if (start - this.#syncedBytes >= MAX_UNSYNCED_BYTES && length === STAGE_BYTES) {
-      await this.#file.datasync();
+      await syncData(this.#file);
       this.#syncedBytes = start;
     }
     let done = await this.#writeDirectly(length - (length % DIRECT_UNIT_BYTES));
@@ -127,7 +129,7 @@ const explained = (path: string, work: () => Promise<void>): Promise<void> => ma
 /** Makes the names in the directory `path` survive a crash. */
 export async function syncFolder(path: string): Promise<void> {
   const folder = await open(path, 'r');
-  await folder.sync().finally(() => folder.close());
+  await syncFile(folder).finally(() => folder.close());
 }
 
 /**

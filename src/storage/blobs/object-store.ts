@@ -6,12 +6,18 @@
  *
  * A snapshot may be used only after its verification is durable in the label. `ObjectStore` itself drops the unverified
  * snapshots that newer snapshots have superseded. Its caller decides when to drop a verified snapshot.
+ *
+ * A snapshot's manifest may name chunks (wire/snapshot-index.ts), which several snapshots can share. A chunk is a blob
+ * without a label. It stays for as long as it is *pinned*: by a label that names it, or by a caller that is about to
+ * store such a label. A label is written only after all its chunks are durable, and is deleted before them. So after a
+ * crash, the labels alone say which chunks to keep.
  */
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
-import { blocksIn, type Pieces } from '../../wire/blob.ts';
+import { blocksIn, type Pieces, pieceBytesOf } from '../../wire/blob.ts';
 import {
+  chunksOf,
   idOf,
   type Label,
   manifestOf,
@@ -20,7 +26,7 @@ import {
   type ObjectKind,
   type Verification,
 } from '../../wire/objects.ts';
-import type { Snapshot } from '../../wire/snapshot.ts';
+import type { Chunk, Snapshot } from '../../wire/snapshot.ts';
 import type { BlobFiles } from './blob-files.ts';
 
 /**
@@ -49,6 +55,8 @@ export class ObjectStore {
   readonly unknown = new Set<ObjectId>();
   /** All objects, in the order in which they were stored or found at startup. */
   readonly #objects = new Map<ObjectId, StoredObject>();
+  /** The digests of the pinned chunks, for each holder of pins. The holder for a label is the object's id. */
+  readonly #pins = new Map<unknown, Set<string>>();
   /**
    * Serializes renames and deletions, because two uploads of the same object may run concurrently, and an object may be
    * stored again while it is being dropped.
@@ -65,7 +73,7 @@ export class ObjectStore {
     for (const id of (await files.folder.names()).flatMap((name) => /^([\da-f]{64})\.label$/.exec(name)?.[1] ?? [])) {
       const label = await files.folder.readMetadata(`${id}.label`, OBJECT_LABEL);
       if (label === null || idOf(label.descriptor) !== id) store.unknown.add(id);
-      else store.#objects.set(id, { ...label, id, snapshot: manifestOf(label.descriptor) });
+      else store.#add({ ...label, id, snapshot: manifestOf(label.descriptor) });
     }
     return store;
   }
@@ -73,8 +81,10 @@ export class ObjectStore {
   /** Deletes the files of uploads that a crash has interrupted. Call it before the first write. */
   async recover(): Promise<void> {
     await this.files.folder.recover();
-    for (const id of this.files.ids)
-      if (typeof id === 'string' && !this.#objects.has(id) && !this.unknown.has(id)) this.drop(id);
+    const unlabelled = this.files.ids.flatMap((id) => (typeof id === 'string' && !this.#objects.has(id) ? id : []));
+    // A damaged label may name any of these blobs as a chunk, and this disk may have the only good copy.
+    if (this.unknown.size > 0) this.#pins.set(this.unknown, new Set(unlabelled));
+    this.#removeUnpinned(unlabelled);
     await this.settled();
   }
 
@@ -86,10 +96,40 @@ export class ObjectStore {
     return this.#objects.get(id);
   }
 
-  /** True if this disk has every block of the object, and none is known to be damaged. */
-  isWhole({ id, descriptor }: StoredObject): boolean {
+  /** True if this disk has every block of the object and of its chunks, and none is known to be damaged. */
+  isWhole({ id, descriptor, snapshot }: StoredObject): boolean {
+    return this.hasBlob(id, descriptor.bytes) && chunksOf(snapshot).every((chunk) => this.hasChunk(chunk));
+  }
+
+  /** True if this disk has the blob `id` with a size of `bytes`, and knows of no damage in it. */
+  hasBlob(id: string, bytes: number): boolean {
     const copy = this.files.find(id);
-    return copy?.isWhole === true && copy.blocks === blocksIn(descriptor.bytes);
+    return copy?.isWhole === true && copy.blocks === blocksIn(bytes);
+  }
+
+  hasChunk({ digest, bytes }: Chunk): boolean {
+    return this.hasBlob(digest, bytes);
+  }
+
+  /** The chunks that the snapshots on this disk name, each once. Some may be damaged or missing. */
+  get chunks(): readonly Chunk[] {
+    const named = this.all.flatMap(({ snapshot }) => chunksOf(snapshot));
+    return [...new Map(named.map((chunk) => [chunk.digest, chunk])).values()];
+  }
+
+  /** Keeps these chunks from being deleted until `unpin(holder)` is called. They need not be on this disk yet. */
+  pin(holder: unknown, chunks: readonly Chunk[]): void {
+    if (chunks.length === 0) return;
+    const pinned = this.#pins.get(holder) ?? new Set();
+    for (const { digest } of chunks) pinned.add(digest);
+    this.#pins.set(holder, pinned);
+  }
+
+  /** Ends the pins of `holder`. The chunks that nothing else pins are deleted in the background. */
+  unpin(holder: unknown): void {
+    const pinned = this.#pins.get(holder);
+    this.#pins.delete(holder);
+    if (pinned !== undefined) this.#removeUnpinned([...pinned]);
   }
 
   /** All verified snapshots, including damaged ones, oldest first. */
@@ -123,7 +163,8 @@ export class ObjectStore {
   /**
    * Stores an object, and resolves when it is durable. If the object already exists, its blob is replaced, but its
    * label is replaced only if the new label has a later verification. Rejects with BAD_SNAPSHOT if the size in the
-   * label does not match the number of blocks. Also passes on the errors of `pieces` and of the file system.
+   * label does not match the number of blocks, and with RANGE_GONE if a new snapshot names a chunk that is missing or
+   * damaged here. Also passes on the errors of `pieces` and of the file system.
    * @param labelOf - Returns the object's label. It is called after the last piece has arrived.
    */
   store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
@@ -133,12 +174,46 @@ export class ObjectStore {
         throw new ScriptoriumError('BAD_SNAPSHOT', 'the number of uploaded blocks does not match the declared size');
       const object = { id: idOf(descriptor), descriptor, verification, snapshot: manifestOf(descriptor) };
       await this.#turn
-        .run(1, () => finish(object.id).then(() => this.#label(object)))
+        .run(1, async () => {
+          // Chunks are deleted only in their own turn, so none can vanish between this check and the label's pins.
+          if (!this.#objects.has(object.id)) this.checkChunks(object.snapshot);
+          await finish(object.id);
+          await this.#label(object);
+        })
         .catch((error: unknown) => {
-          if (!this.#objects.has(object.id)) this.drop(object.id);
+          if (!this.#objects.has(object.id) && !this.unknown.has(object.id)) this.drop(object.id);
           throw error;
         });
     });
+  }
+
+  /**
+   * Stores a chunk, in place of any earlier copy, and resolves when it is durable. It is deleted again unless it is
+   * pinned by then. Rejects like `store`.
+   */
+  async storeChunk(chunk: Chunk, pieces: Pieces): Promise<void> {
+    const writing = Symbol('a chunk that is being written');
+    this.pin(writing, [chunk]);
+    try {
+      await this.files.folder.spendReserve(pieceBytesOf(blocksIn(chunk.bytes)));
+      await this.files.write(pieces, false, async (finish, blocks) => {
+        if (blocks !== blocksIn(chunk.bytes) || this.#objects.has(chunk.digest))
+          throw new ScriptoriumError('BAD_SNAPSHOT', 'the uploaded blocks do not match the declared chunk');
+        await this.#turn.run(1, () => finish(chunk.digest));
+      });
+    } finally {
+      this.unpin(writing);
+    }
+  }
+
+  /** Throws RANGE_GONE if a chunk of the snapshot is missing or damaged on this disk. */
+  checkChunks(snapshot: Snapshot | null): void {
+    const lacking = chunksOf(snapshot).find((chunk) => !this.hasChunk(chunk));
+    if (lacking !== undefined)
+      throw new ScriptoriumError(
+        'RANGE_GONE',
+        `this scribe has no good copy of the snapshot's chunk ${lacking.digest}`,
+      );
   }
 
   /**
@@ -160,9 +235,12 @@ export class ObjectStore {
    */
   drop(id: ObjectId): void {
     this.#objects.delete(id);
-    this.unknown.delete(id);
+    this.#forgetUnknown(id);
     const remove = async (): Promise<void> => {
-      if (!this.#objects.has(id)) await this.files.folder.remove(`${id}.label`).then(() => this.files.remove(id));
+      if (this.#objects.has(id)) return;
+      await this.files.folder.remove(`${id}.label`);
+      this.unpin(id);
+      await this.files.remove(id);
     };
     this.#turn.run(1, remove).catch((error: unknown) => this.onLeftOver(error));
   }
@@ -173,8 +251,29 @@ export class ObjectStore {
   }
 
   /** Resolves when all queued work has ended, including the deletion of dropped objects. */
-  settled(): Promise<void> {
-    return this.#turn.run(1, async () => {});
+  async settled(): Promise<void> {
+    // The deletion of a label queues the deletion of its chunks.
+    do await this.#turn.run(1, async () => {});
+    while (!this.#turn.isFree);
+  }
+
+  #add(object: StoredObject): void {
+    this.#objects.set(object.id, object);
+    this.pin(object.id, chunksOf(object.snapshot));
+  }
+
+  #forgetUnknown(id: ObjectId): void {
+    if (this.unknown.delete(id) && this.unknown.size === 0) this.unpin(this.unknown);
+  }
+
+  /** Deletes, in the background, those of these blobs that have neither a label nor a pin when their turn comes. */
+  #removeUnpinned(ids: readonly string[]): void {
+    const isNeeded = (id: string): boolean =>
+      this.#objects.has(id) || [...this.#pins.values()].some((pinned) => pinned.has(id));
+    for (const id of ids.filter((id) => !isNeeded(id)))
+      this.#turn
+        .run(1, async () => (isNeeded(id) ? undefined : await this.files.remove(id)))
+        .catch((error: unknown) => this.onLeftOver(error));
   }
 
   /**
@@ -189,8 +288,8 @@ export class ObjectStore {
     )
       return;
     await this.files.folder.writeMetadata(`${object.id}.label`, OBJECT_LABEL, object);
-    this.#objects.set(object.id, object);
-    this.unknown.delete(object.id);
+    this.#add(object);
+    this.#forgetUnknown(object.id);
     this.discardThrough((this.newest?.id.index ?? 0) - 1);
     for (const { id } of this.unverified.slice(0, -MAX_UNVERIFIED)) this.drop(id);
     assert(this.unverified.length <= MAX_UNVERIFIED, 'the number of snapshots that wait for verification is bounded');

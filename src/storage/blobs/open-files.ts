@@ -59,8 +59,11 @@ export class OpenFile {
   readonly #remembered = new Map<number, Promise<Uint8Array>>();
   /** The reference count: one for each read in progress, plus one while the file is in the cache. */
   users = 1;
+  readonly #onClosing: (closed: Promise<void>) => void;
 
-  constructor([path, renamed]: Paths, flags: number) {
+  /** @param onClosing - Called when the last reference is given up, with a promise for the end of the close. */
+  constructor([path, renamed]: Paths, flags: number, onClosing: (closed: Promise<void>) => void) {
+    this.#onClosing = onClosing;
     this.#handle = open(path, flags).catch((error: unknown) =>
       renamed !== undefined && codeOf(error) === 'ENOENT' ? open(renamed, flags) : Promise.reject(error),
     );
@@ -86,7 +89,10 @@ export class OpenFile {
   /** Gives up one reference, and closes the file if that was the last. */
   async release(): Promise<void> {
     assert(this.users > 0, 'a file is released once for each of its users');
-    if (--this.users === 0) await this.#handle.then((handle) => handle.close()).catch(() => {});
+    if (--this.users > 0) return;
+    const closed = this.#handle.then((handle) => handle.close()).catch(() => {});
+    this.#onClosing(closed);
+    await closed;
   }
 }
 
@@ -96,6 +102,8 @@ export type Paths = readonly [string, string?];
 export class OpenFiles {
   /** The cached files by their first path, oldest first. */
   readonly #open = new Map<string, OpenFile>();
+  /** One promise for each file that is being closed. */
+  readonly #closing = new Set<Promise<void>>();
   #cancelClose: (() => void) | null = null;
 
   /** Calls `read` with the open file. If the file system refuses direct I/O, calls it again without direct I/O. */
@@ -126,16 +134,20 @@ export class OpenFiles {
     await file?.release();
   }
 
+  /** Empties the cache. Resolves when all files are closed, except those that are still being read. */
   async closeAll(): Promise<void> {
     this.#cancelClose?.();
     this.#cancelClose = null;
-    await Promise.all([...this.#open.keys()].map((path) => this.close(path)));
+    await Promise.all([...this.#closing, ...[...this.#open.keys()].map((path) => this.close(path))]);
   }
 
   #add(paths: Paths, flags: number): OpenFile {
     const [oldest] = this.#open.keys();
     if (this.#open.size >= MAX_OPEN) void this.close(oldest!);
-    const file = new OpenFile(paths, flags);
+    const file = new OpenFile(paths, flags, (closed) => {
+      this.#closing.add(closed);
+      void closed.then(() => this.#closing.delete(closed));
+    });
     this.#open.set(paths[0], file);
     assert(this.#open.size <= MAX_OPEN, 'the number of cached files is bounded');
     this.#cancelClose ??= idleClock.setTimer(OPEN_MILLIS, () => void this.closeAll());

@@ -63,7 +63,7 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
   }
 
   async function hardware(): Promise<Hardware> {
-    await readings(); // opens the connections before any load, and notices if the leader has changed
+    const before = await readings(); // opens the connections before any load, and notices if the leader has changed
     const links = await linksOf(leader.address, contacts);
     const [link = null] = isEmbedded ? [] : Object.values(await measureLinks([leader.address], contacts));
     const scribes: ScribeHardware[] = [];
@@ -72,7 +72,9 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
       const status = found.find((it) => it.address === address)?.status;
       const probe = status && (await probeDiskOf(address, contacts).catch(() => null));
       const disk = probe ? diskIn(probe, status.disk.device) : null;
-      scribes.push({ id, host: hostAt(address), disk, link: links.get(address) ?? null });
+      const usage = before.find((it) => it.id === id && it.roles[0] === 'scribe')?.usage;
+      const hasFreshSegments = status?.logStart.index === 0 && usage?.freeSegments === 0;
+      scribes.push({ id, host: hostAt(address), disk, link: links.get(address) ?? null, hasFreshSegments });
     }
     const hosts = new Map([...found, leader].map(({ address, status }) => [hostAt(address), status.host]));
     if (!hosts.has(here)) hosts.set(here, hostStatus(undefined));

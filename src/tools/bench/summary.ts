@@ -18,7 +18,7 @@ import {
 import { median } from '../../base/statistics.ts';
 import { formatClock } from '../../ops/web/browser/data.ts';
 import { phraseTile, type Tile } from '../../ops/web/report-page.ts';
-import { quorumDisk } from '../load/hardware.ts';
+import { freshSegmentsOf, quorumDisk } from '../load/hardware.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { absencesIn } from '../load/utilization.ts';
 import { refusalsOf } from '../machine/costs.ts';
@@ -224,5 +224,6 @@ export function warningsOf(run: BenchRun): string[] {
     ...absencesOf(run),
     ...answers.filter((it) => isSearched(run, it)).flatMap(noiseOf),
     ...(isFixed(run) ? steps.flatMap(ofLoad) : []),
+    ...freshSegmentsOf(hardware),
   ];
 }

@@ -9,7 +9,14 @@ import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { describeTransport } from '../../net/links/links.ts';
 import { readScribeLog } from '../../net/rpc/log-reader.ts';
-import { ANYBODY, askEach, awaitLeader, scribeStatus, scribesAmong } from '../../net/rpc/status-queries.ts';
+import {
+  ANYBODY,
+  askEach,
+  awaitLeader,
+  firstCluster,
+  scribeStatus,
+  scribesAmong,
+} from '../../net/rpc/status-queries.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
@@ -27,6 +34,8 @@ type Mode = 'embedded' | 'client';
 
 export interface TargetCluster extends MeasuredSystem {
   readonly service: LogService;
+  /** The service of each shard by its number, if the benchmark has started several. `service` is then the first. */
+  readonly shards?: ReadonlyMap<number, LogService>;
   /** The server processes, if the benchmark started the cluster. Null for a cluster that was already running. */
   readonly local: LocalCluster | null;
   close(): Promise<void>;
@@ -43,6 +52,8 @@ export interface OwnClusterOptions {
   /** Where to create the temporary directory. The benchmark measures the disk that holds it. */
   readonly parentDirectory: string;
   readonly scribes: number;
+  /** The number of shards. More than 1 require the mode `client`. Default: 1. */
+  readonly shards?: number;
   readonly basePort: number;
   readonly allowBuffered: boolean;
   readonly transport: 'auto' | 'uws' | 'ws';
@@ -97,18 +108,31 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       flags,
       workerFlags,
       machine,
+      shards: options.shards,
     });
     closers.push(() => cluster.stop());
     const pids = [process.pid, ...[...cluster.processes.values()].map(({ pid }) => pid)];
     const node = mode === 'embedded' ? await startWorkerHere(cluster, options) : null;
     closers.push(async () => node?.stop());
     const addresses = (node === null ? cluster.workers : [node]).map(({ address }) => address);
-    const leader = await awaitLeader(addresses);
-    const service = node ?? (await Client.connect({ workers: addresses }));
-    if (service instanceof Client) closers.push(() => service.close());
-    const system = await systemOf({ ...ANYBODY, workers: addresses, scribes: [] }, leader, {}, node !== null);
+    const shards = new Map<number, LogService>();
+    const leaders: WorkerStatus[] = [];
+    for (const shard of cluster.shards) {
+      leaders.push(await awaitLeader(addresses, { access: firstCluster(undefined, shard) }));
+      const service = node ?? (await Client.connect({ workers: addresses, shard }));
+      if (service instanceof Client) closers.push(() => service.close());
+      shards.set(shard, service);
+    }
+    const [shard] = cluster.shards;
+    const service = shards.get(shard!)!;
+    const system = await systemOf(
+      { ...ANYBODY, shard, workers: addresses, scribes: [] },
+      leaders[0]!,
+      {},
+      node !== null,
+    );
     closers.push(async () => system.close());
-    return { ...system, service, local: cluster, pids, directory, close };
+    return { ...system, service, ...(shards.size > 1 && { shards }), local: cluster, pids, directory, close };
   } catch (error) {
     await close();
     throw error;

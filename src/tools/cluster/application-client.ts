@@ -29,13 +29,13 @@ const RETRY_MILLIS = 20;
 const GONE = ['UNREACHABLE', 'CLOSED', 'CONNECTION_LOST'];
 
 /** Returns a client of the applications at `addresses`. It calls `answered` after each call that succeeds. */
-export function applicationClient(addresses: readonly string[], answered: () => void) {
+export function applicationClient(addresses: readonly string[], answered: () => void, shard = 0) {
   const agent = new Agent({ keepAlive: true });
   let turn = 0;
   let isClosed = false;
 
   async function attempt(method: Method, call: Buffer, deadlineMillis: number, signal?: AbortSignal): Promise<unknown> {
-    const url = `http://${addresses[turn++ % addresses.length]}/${method}/${deadlineMillis}`;
+    const url = `http://${addresses[turn++ % addresses.length]}/${method}/${deadlineMillis}/${shard}`;
     const sent = request(url, { agent, method: 'POST', signal }).on('error', () => {});
     const late = setTimeout(() => sent.destroy(), deadlineMillis + GRACE_MILLIS);
     const { value, results, error }: Outcome = await once(sent.end(call), 'response')

@@ -179,6 +179,7 @@ export class Cluster extends LocalCluster {
   protected async formOrEnd(): Promise<this> {
     try {
       await this.form();
+      if (this.shards.length > 1) await this.inEachShard(() => this.leader());
     } catch (error) {
       await this.end();
       throw error;

@@ -6,10 +6,14 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { splitAddress } from '../../net/address.ts';
+import { ANYBODY, scribeStatus, workerStatus } from '../../net/rpc/status-queries.ts';
+import { openSecurity } from '../../net/security.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import { type ClusterFile, createCluster, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { makeDirectory } from '../../ops/operator/files/directories.ts';
@@ -33,7 +37,7 @@ export interface LocalScribe extends LocalServer {
 }
 
 export interface LocalWorker extends LocalServer {
-  /** `host:port` for Redis clients. The port is not opened if `ServerOptions.machine` is set. */
+  /** `host:port` for Redis clients. The port is opened only if `LocalCluster.hasRedisPorts` is true. */
   readonly redis: string;
   /** `host:port` for Durable Streams. The port is opened only if `LocalCluster.hasHttpPorts` is true. */
   readonly http: string;
@@ -44,6 +48,10 @@ export interface LocalWorker extends LocalServer {
 export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descriptors' | 'foreground'> {
   /** Module of the state machine. Default: the key-value store, with Redis ports. */
   readonly machine?: string | undefined;
+  /** With more than 1, the workers serve `machine` as the named machine SHARDED_MACHINE, in this many shards. */
+  readonly shards?: number | undefined;
+  /** With `shards`: a JSON file with the settings of `machine`. */
+  readonly settingsFile?: string | undefined;
   /** Whether the state machine has named logs. Default: true if `machine` is `scriptorium/logs`. */
   readonly hasLogs?: boolean;
   /** Further flags: `flags` for every server, `scribeFlags` for every scribe, and `workerFlags` for every worker. */
@@ -71,6 +79,17 @@ export interface Layout {
 
 const STOP_TIMEOUT_MILLIS = 10_000;
 
+export const SHARDED_MACHINE = 'load';
+
+/** Returns the numbers of the shards that run the state machine. A cluster numbers the shards of its first machine from 1. */
+const shardNumbers = (shards = 1): number[] =>
+  shards === 1 ? [0] : Array.from({ length: shards }, (_, position) => position + 1);
+
+/** Returns the name by which the servers' logs and the commands know a shard other than 0. */
+export const labelOf = (shard: number): string => `${SHARDED_MACHINE}/${shard - 1}`;
+
+export const shardFlagsOf = (shard: number): readonly string[] => (shard === 0 ? [] : ['--shard', labelOf(shard)]);
+
 export const scribeName = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
 export const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
@@ -87,6 +106,8 @@ export class LocalCluster {
   /** The Node.js executable that servers run from their next start on. */
   node: string | undefined;
   readonly options: ServerOptions;
+  /** The shard whose statuses and leader the methods return. */
+  shard = 0;
 
   /** Starts no server. Call `startAll` for that. */
   constructor({ clusterId, directory, scribes, workers }: Layout, options: ServerOptions) {
@@ -107,8 +128,46 @@ export class LocalCluster {
     const { machine, workerFlags = [] } = this.options;
     const isOpen = !existsSync(join(this.directory, 'tls'));
     return (
-      (this.options.hasLogs ?? machine === 'scriptorium/logs') && (isOpen || workerFlags.includes('--http-tokens'))
+      this.shards.length === 1 &&
+      (this.options.hasLogs ?? machine === 'scriptorium/logs') &&
+      (isOpen || workerFlags.includes('--http-tokens'))
     );
+  }
+
+  /** Whether the workers serve Redis clients. They do so with an engine, or if they were given no state machine. */
+  get hasRedisPorts(): boolean {
+    const { machine, workerFlags = [] } = this.options;
+    return machine === undefined && (workerFlags.includes('--engine') || !workerFlags.includes('--serve'));
+  }
+
+  /** The numbers of the shards that run the state machine. */
+  get shards(): readonly number[] {
+    return shardNumbers(this.options.shards);
+  }
+
+  /** `shards`, and shard 0 even if it runs no state machine. */
+  get allShards(): readonly number[] {
+    return [...new Set([0, ...this.shards])];
+  }
+
+  /** The flags that make an operator's command act on `shard`. */
+  get shardFlags(): readonly string[] {
+    return shardFlagsOf(this.shard);
+  }
+
+  /** Calls `step` for one of the `shards` after the other, with `shard` set to it. */
+  async inEachShard<T>(step: () => Promise<T>, shards = this.shards): Promise<T[]> {
+    const before = this.shard;
+    const results: T[] = [];
+    try {
+      for (this.shard of shards) results.push(await step());
+    } catch (error) {
+      if (this.shard !== 0) (error as Error).message = `in shard ${labelOf(this.shard)}: ${(error as Error).message}`;
+      throw error;
+    } finally {
+      this.shard = before;
+    }
+    return results;
   }
 
   /** Starts all scribes, and then the given workers. */
@@ -129,10 +188,10 @@ export class LocalCluster {
 
   async startWorker(id: string, nodeFlags = this.options.workerNodeFlags ?? []): Promise<void> {
     const worker = this.workers.find((it) => it.id === id)!;
-    const { machine, workerFlags = [], flagsOf } = this.options;
+    const { workerFlags = [], flagsOf } = this.options;
     const args = [
       ...['worker', '--cluster', this.clusterFile, '--id', id, ...addressFlags(worker)],
-      ...(machine === undefined ? ['--resp', worker.redis] : ['--machine', machine]),
+      ...this.#machineFlags(worker),
       ...(this.hasHttpPorts ? ['--http', worker.http] : []),
       ...(worker.sentinel === undefined ? [] : ['--sentinel', worker.sentinel]),
     ];
@@ -174,8 +233,30 @@ export class LocalCluster {
     this.processes.set(name, await ServerProcess.start([...args, ...flags], options));
   }
 
+  #machineFlags({ redis }: LocalWorker): readonly string[] {
+    const { machine, shards = 1, settingsFile } = this.options;
+    if (shards === 1 && this.hasRedisPorts) return ['--resp', redis];
+    if (shards === 1) return machine === undefined ? [] : ['--machine', machine];
+    const settings = settingsFile === undefined ? '' : `,settings=${settingsFile}`;
+    return [
+      '--serve',
+      `${SHARDED_MACHINE}=${machine ?? fileURLToPath(KEY_VALUE_STORE.module)},shards=${shards}${settings}`,
+    ];
+  }
+
+  /** Asks a server for the status of `shard`, which its admin server does not have. The request avoids any relay. */
+  async #statusOfShard(place: LocalScribe | LocalWorker): Promise<ScribeStatus | WorkerStatus | null> {
+    const { shard } = this;
+    const tls = join(this.directory, 'tls');
+    const { security, release } = await openSecurity(existsSync(tls) ? tls : undefined);
+    const ask = 'directory' in place ? scribeStatus : workerStatus;
+    const { behind, address } = this.scribes.find(({ id }) => id === place.id) ?? place;
+    return await ask(behind ?? address, { ...ANYBODY, security, shard }).finally(release);
+  }
+
   async #status<T>(place: LocalScribe | LocalWorker): Promise<T | undefined> {
     try {
+      if (this.shard !== 0) return ((await this.#statusOfShard(place)) as T | null) ?? undefined;
       // The timeout is needed because a frozen process accepts the connection and never answers.
       const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
       return ((await response.json()) as T | null) ?? undefined;
@@ -190,7 +271,8 @@ const addressFlags = ({ address, behind, admin }: LocalServer): readonly string[
     ? ['--listen', address, '--admin', admin]
     : ['--listen', behind, '--advertise', address, '--admin', admin];
 
-export interface LocalClusterOptions extends Pick<ServerOptions, 'machine' | 'hasLogs' | 'flags' | 'workerFlags'> {
+export interface LocalClusterOptions
+  extends Pick<ServerOptions, 'machine' | 'shards' | 'hasLogs' | 'flags' | 'workerFlags'> {
   readonly directory: string;
   /** Scribes use ports from `basePort` + 1 on, workers from `basePort` + 20 on. Default 7100 for a new cluster. */
   readonly basePort?: number | undefined;

@@ -19,7 +19,7 @@ import { mustRun } from './command.ts';
 import type { LocalScribe, LocalWorker } from './local-cluster.ts';
 import { until } from './until.ts';
 
-interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'lazyDisk' | 'logDirectory'> {
+interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'shards' | 'lazyDisk' | 'logDirectory'> {
   readonly machineSettings: object | undefined;
   readonly settings: NodeSettings;
 }
@@ -191,7 +191,16 @@ export class NodeCluster extends Cluster {
     const { address, behind: listen, directory } = this.scribes.find((it) => it.id === id)!;
     const http = splitAddress(this.workers.find((it) => it.id === id)!.http).port;
     const machine = { module: pathToFileURL(this.options.machine!), settings: this.options.machineSettings };
-    const own = { directory, address, listen, peers: this.#peers.get(id), secretFile: this.#secretFile, machine, http };
+    const own = {
+      directory,
+      address,
+      listen,
+      peers: this.#peers.get(id),
+      secretFile: this.#secretFile,
+      machine,
+      shards: this.options.shards,
+      http,
+    };
     return this.launch(id, [JSON.stringify({ ...this.options.settings, ...own })]);
   }
 }

@@ -8,28 +8,33 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { deserialize, serialize } from 'node:v8';
 import { encodeError } from '../../embed/channel/errors.ts';
-import { type CallOptions, startNode } from '../../index.ts';
+import { type CallOptions, type LogService, startNode } from '../../index.ts';
 import { listen } from '../../net/listen.ts';
 import type { Method, Outcome } from './application-client.ts';
+import { SHARDED_MACHINE } from './local-cluster.ts';
 import { until } from './until.ts';
 
-const { http, secretFile, machine, ...settings } = JSON.parse(process.argv[2]!);
+const { http, secretFile, machine, shards = 1, ...settings } = JSON.parse(process.argv[2]!);
 const line = (level: string) => (fields: object, message: string) =>
   void writeSync(1, `${JSON.stringify({ level, time: new Date(), ...fields, message })}\n`);
 
 process.once('disconnect', () => process.exit(1));
+const served = { machine: new URL(machine.module), settings: machine.settings };
 const node = await startNode({
   ...settings,
   secret: readFileSync(secretFile),
-  machine: new URL(machine.module),
-  settings: machine.settings,
+  ...(shards === 1 ? served : { machines: { [SHARDED_MACHINE]: { ...served, shards } } }),
   logger: { debug() {}, info: line('info'), warn: line('warn'), error: line('error') },
 });
 process.once('SIGTERM', () => node.stop().then(() => process.exit(0)));
 
-async function call(method: Method, request: IncomingMessage, limits: CallOptions): Promise<Outcome> {
+/** Returns what serves the shard with this number. */
+const serviceOf = (shard: number): Required<Pick<LogService, Method>> =>
+  shard === 0 ? node : Reflect.get(node.machines, SHARDED_MACHINE).shards[shard - 1];
+
+async function call(shard: number, method: Method, request: IncomingMessage, limits: CallOptions): Promise<Outcome> {
   const [input, options] = deserialize(await buffer(request));
-  const value = await node[method](input, { ...options, ...limits });
+  const value = await serviceOf(shard)[method](input, { ...options, ...limits });
   if (!('results' in value)) return { value };
   return { value, results: value.results.map((it) => (it instanceof Error ? encodeError(it) : it)) };
 }
@@ -39,13 +44,13 @@ async function call(method: Method, request: IncomingMessage, limits: CallOption
  * - `/scribe/status` and `/worker/status` return a status.
  * - `/notReady` returns why the node is not ready, or null.
  * - `/block/MILLIS` blocks the event loop for that long.
- * - `/METHOD/DEADLINE_MILLIS` calls a method of the node. application-client.ts sends these requests.
+ * - `/METHOD/DEADLINE_MILLIS/SHARD` calls a method of a shard. application-client.ts sends these requests.
  */
 async function answer(request: IncomingMessage, signal: AbortSignal): Promise<string | Buffer> {
-  const [, what, detail] = request.url!.split('/');
+  const [, what, detail, shard] = request.url!.split('/');
   if (what === 'scribe' || what === 'worker' || what === 'notReady') return JSON.stringify((await node.status())[what]);
   if (what === 'block') return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(detail));
-  const outcome = call(what as Method, request, { deadlineMillis: Number(detail), signal });
+  const outcome = call(Number(shard), what as Method, request, { deadlineMillis: Number(detail), signal });
   return serialize(await outcome.catch((error) => ({ error: encodeError(error) })));
 }
 

@@ -9,6 +9,7 @@
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import tls from 'node:tls';
+import { preloadInShards } from './shard-preload.ts';
 
 /** Nothing can listen on port 0, so a connection to it fails. */
 const NO_PORT = 0;
@@ -21,3 +22,4 @@ for (const module of [net, tls]) {
   );
 }
 syncBuiltinESMExports();
+preloadInShards(import.meta.url);

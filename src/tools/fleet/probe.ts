@@ -5,6 +5,7 @@
 
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
+import { isSupportedNode, SUPPORTED_NODE } from '../../base/supported-node.ts';
 import { type Fleet, filesOf } from './fleet.ts';
 import { type Host, outputOf } from './host.ts';
 import { addonFor, ownSystem } from './release.ts';
@@ -89,11 +90,10 @@ function scriptOf(fleet: Fleet, host: Host): string {
 /** The values that the probe script printed, by name. */
 type RawFacts = Readonly<Record<string, string | undefined>>;
 
-/** Parses the version and path of the host's Node. Returns null unless the version is at least 20.19. */
+/** Parses the version and path of the host's Node. Returns null unless this package supports that version. */
 function fittingNode(raw: string): HostFacts['node'] {
-  const [, version, major, minor, path] = /^((\d+)\.(\d+)\S*) (\/.*)$/.exec(raw) ?? [];
-  const fits = Number(major) > 20 || (Number(major) === 20 && Number(minor) >= 19);
-  return fits ? { path: path!, version: version! } : null;
+  const [, version = '', path = ''] = /^(\d+\.\d+\S*) (\/.*)$/.exec(raw) ?? [];
+  return isSupportedNode(version) ? { path, version } : null;
 }
 
 const factsOf = (raw: RawFacts): HostFacts => ({
@@ -119,7 +119,7 @@ function* defectsOfSystem(raw: RawFacts, { system, node }: HostFacts): Iterable<
   if (addonFor(system) === null)
     yield ['NOT_BUILT', `this package has no journal for ${system}: use a package that includes all prebuilt binaries`];
   if (node === null && system !== ownSystem())
-    yield ['NOT_BUILT', `it is ${system}, but your Node is for ${ownSystem()}: install Node 20.19 or later on it`];
+    yield ['NOT_BUILT', `it is ${system}, but your Node is for ${ownSystem()}: install ${SUPPORTED_NODE} on it`];
 }
 
 function* defectsOfDirectory({ file }: Fleet, host: Host, raw: RawFacts, facts: HostFacts): Iterable<Defect> {

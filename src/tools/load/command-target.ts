@@ -6,8 +6,11 @@ import type { Applied, AppliedBatch, LogService } from '../../node/client/log-se
 import type { Target } from './load.ts';
 import type { Workload } from './workload.ts';
 
+type Service = Pick<LogService, 'propose' | 'proposeBatch'>;
+
 export interface CommandTargetOptions {
-  readonly service: Pick<LogService, 'propose' | 'proposeBatch'>;
+  /** Where the calls go. A function chooses that for each call, by the sequence number of the call's first command. */
+  readonly service: Service | ((firstSequence: number) => Service);
   /** Makes the commands. */
   readonly command: Workload;
   /** Number of commands in each call. */
@@ -29,7 +32,8 @@ export function commandTarget(options: CommandTargetOptions): Target<Applied | A
       const [only] = commands;
       return (first) => {
         for (let at = 0; at < batch; at += 1) command(first + at, commands[at]);
-        return batch === 1 && only ? service.propose(only) : service.proposeBatch(commands);
+        const chosen = typeof service === 'function' ? service(first) : service;
+        return batch === 1 && only ? chosen.propose(only) : chosen.proposeBatch(commands);
       };
     },
     acknowledged(answer, first) {

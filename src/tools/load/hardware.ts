@@ -29,6 +29,11 @@ export interface ScribeHardware {
   readonly disk: Disk | null;
   /** The link from the leader to this scribe. */
   readonly link: LinkStats | null;
+  /**
+   * True if the scribe had neither prepared segments nor dropped any of its log, so that a load meets segment files that
+   * were never written. Absent for a local log, and in the reports of earlier versions.
+   */
+  readonly hasFreshSegments?: boolean;
 }
 
 export interface Hardware {
@@ -83,6 +88,15 @@ export function lastOfQuorum(
 ): (ScribeHardware & { readonly cost: number }) | null {
   const known = scribes.map((it) => ({ ...it, cost: costOf(it) ?? Number.NaN })).filter((it) => !Number.isNaN(it.cost));
   return known.sort((left, right) => left.cost - right.cost)[commitQuorum - 1] ?? null;
+}
+
+/** Returns a notice if every commit needed a scribe with fresh segments, which are slower to write (decision 0161). */
+export function freshSegmentsOf({ scribes, commitQuorum }: Hardware): string[] {
+  const fresh = scribes.filter(({ hasFreshSegments }) => hasFreshSegments === true).length;
+  if (fresh === 0 || scribes.length - fresh >= commitQuorum) return [];
+  return [
+    'The cluster was new, so the load began on fresh segment files, which can be slower than prepared or reused files. To avoid that, measure a running cluster that has been idle for two minutes.',
+  ];
 }
 
 type DiskMetric = Exclude<keyof Disk, 'fileSystem' | 'device'>;

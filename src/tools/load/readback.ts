@@ -69,10 +69,10 @@ export class Acknowledgements {
    * Looks for the acknowledged entries on all scribes. An unreachable scribe counts as empty.
    * @param command Returns the bytes that were sent as the command with this sequence number.
    */
-  async readBack(cluster: ClusterFile, command: (sequence: number) => Uint8Array): Promise<ReadBack> {
+  async readBack(cluster: ClusterFile, command: (sequence: number) => Uint8Array, shard = 0): Promise<ReadBack> {
     const { clusterId, scribes } = cluster;
     const starts = await Promise.all(
-      scribes.map(({ address }, bit) => this.#visit({ clusterId, address }, command, 1 << bit)),
+      scribes.map(({ address }, bit) => this.#visit({ clusterId, shard, address }, command, 1 << bit)),
     );
     const start = Math.max(...starts);
     let found = 0;
@@ -104,7 +104,7 @@ export class Acknowledgements {
    * just before the scribe's first entry, or 0 if the scribe does not answer.
    */
   async #visit(
-    scribe: { readonly clusterId: string; readonly address: string },
+    scribe: { readonly clusterId: string; readonly shard: number; readonly address: string },
     command: (sequence: number) => Uint8Array,
     bit: number,
   ): Promise<number> {

@@ -53,6 +53,7 @@ async function nextTimestamp(cluster: Cluster): Promise<number> {
   const signal = AbortSignal.timeout(TOLERANCE_MILLIS);
   const scribes = cluster.scribes.map(({ address }) => address);
   const options = { clusterId: cluster.clusterId, scribes, from: status.commitIndex + 1, live: true, signal };
-  for await (const command of committedCommands({ ...options, tls: cluster.tls })) return command.timestampMillis;
+  for await (const command of committedCommands({ ...options, shardNumber: cluster.shard, tls: cluster.tls }))
+    return command.timestampMillis;
   return 0;
 }

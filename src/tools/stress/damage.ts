@@ -1,7 +1,7 @@
 /** Simulates bit rot in the files of a scribe, and restarts or replaces the scribe afterwards. */
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { BLOBS_FOLDER } from '../../storage/blobs/folder.ts';
+import { BLOBS_FOLDER, shardsAmong } from '../../storage/blobs/folder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { until } from '../cluster/until.ts';
 import type { Random } from './random.ts';
@@ -10,10 +10,11 @@ const SAMPLE_BYTES = 4096;
 const ROTTING_DATA_BLOBS = 3;
 
 function blobsIn(directory: string, pattern: RegExp): string[] {
-  const folder = join(directory, BLOBS_FOLDER);
-  return (existsSync(folder) ? readdirSync(folder) : [])
-    .filter((name) => pattern.test(name))
-    .map((name) => join(folder, name));
+  const blobs = join(directory, BLOBS_FOLDER);
+  if (!existsSync(blobs)) return [];
+  return shardsAmong(readdirSync(blobs))
+    .map((shard) => (shard === 0 ? blobs : join(blobs, String(shard))))
+    .flatMap((folder) => readdirSync(folder).flatMap((name) => (pattern.test(name) ? join(folder, name) : [])));
 }
 
 const segmentsIn = (directory: string): string[] =>
@@ -91,7 +92,7 @@ export async function restartOrReplace(cluster: Cluster, id: string): Promise<'r
     () => true,
     () => false,
   );
-  if (hasStarted && (await isCounted(cluster, id))) return 'restarted';
+  if (hasStarted && !(await cluster.inEachShard(() => isCounted(cluster, id))).includes(false)) return 'restarted';
   await cluster.replaceDisk(id);
   return 'replaced';
 }

@@ -70,7 +70,8 @@ async function degradeDisks(cluster: Cluster, random: Random, condition: DiskCon
 /** Runs an operator's command, with retries. An attempt may fail during an election, or on a busy machine. */
 async function command(cluster: Cluster, ...args: readonly string[]): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    const { code, stderr } = await scriptorium(...args, '--cluster', cluster.clusterFile);
+    const shardFlags = args[0] === 'members' ? [] : cluster.shardFlags;
+    const { code, stderr } = await scriptorium(...args, ...shardFlags, '--cluster', cluster.clusterFile);
     if (code === 0) return;
     if (attempt === ATTEMPTS) throw new Error(`scriptorium ${args.join(' ')}: ${stderr}`);
   }
@@ -86,8 +87,10 @@ const newVersion = (random: Random): number => random.integer(2, 1_000_000);
 
 const archiveFault =
   (fault: StoreFault): Fault =>
-  ({ clusterId }, random, { store }) =>
-    store.damage(clusterId, fault, random, () => hold(random, 1_000, 4_000));
+  ({ clusterId, shard }, random, { store }) =>
+    store.damage(shard === 0 ? clusterId : `${clusterId}/shards/${shard}`, fault, random, () =>
+      hold(random, 1_000, 4_000),
+    );
 
 /** The probability that a step of an operator is followed by a kill, a pause or a partition. */
 const DISTURBANCE_PROBABILITY = 0.3;
@@ -207,7 +210,7 @@ export const FAULTS = {
     // Try to deploy a release with a deliberate bug: its snapshots lose all keys. The leader should refuse it.
     const isRefused = (await rollOut(cluster, newVersion(random), true)) !== null;
     // The leader may refuse to take this snapshot, so the exit code is ignored.
-    await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
+    await scriptorium('snapshot', 'take', '--compact', ...cluster.shardFlags, '--cluster', cluster.clusterFile);
     await restartWorkers(cluster);
     await rollOut(cluster, newVersion(random));
     return `a release whose snapshots forget all keys was ${isRefused ? 'refused' : 'deployed'}, and replaced`;
@@ -355,16 +358,18 @@ export function orderOf(seed: number, faults: readonly FaultName[]): () => Fault
 /** Returns an unused id for a new scribe: s1, s2 and so on. The initial scribes are a, b and c. */
 const nextName = (cluster: Cluster): string => `s${cluster.nonVoters + 1}`;
 
-/** Waits until there is a leader, and all servers have its committed entries. This keeps faults from overlapping. */
+/** Waits until each shard has a leader, and all servers have its committed entries. This keeps faults from overlapping. */
 export async function untilCaughtUp(cluster: Cluster): Promise<void> {
+  await cluster.inEachShard(() => untilShardCaughtUp(cluster), cluster.allShards);
+}
+
+async function untilShardCaughtUp(cluster: Cluster): Promise<void> {
   const { id } = await cluster.leader();
   const commitIndex = (await cluster.workerStatus(id))?.commitIndex ?? 0;
-  for (const scribe of idsOf(cluster.scribes))
-    await until(`${scribe} to catch up`, async () =>
-      ((await cluster.scribeStatus(scribe))?.durableIndex ?? 0) >= commitIndex ? true : undefined,
-    );
-  for (const worker of idsOf(cluster.workers))
-    await until(`${worker} to catch up`, async () =>
-      ((await cluster.workerStatus(worker))?.appliedIndex ?? 0) >= commitIndex ? true : undefined,
-    );
+  const reaches = (server: string, indexOf: () => Promise<number | undefined>) =>
+    until(`${server} to catch up`, async () => ((await indexOf()) ?? 0) >= commitIndex || undefined);
+  await Promise.all([
+    ...cluster.scribes.map(({ id }) => reaches(id, async () => (await cluster.scribeStatus(id))?.durableIndex)),
+    ...cluster.workers.map(({ id }) => reaches(id, async () => (await cluster.workerStatus(id))?.appliedIndex)),
+  ]);
 }

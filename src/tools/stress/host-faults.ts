@@ -55,7 +55,9 @@ export class Operator {
     const cluster = this.#cluster;
     const hosts = this.#hosts();
     const moving = hosts.slice(0, this.#random.integer(2, hosts.length + 1));
-    for (const id of moving) await this.#stop(id);
+    // The hosts stop together. Without a quorum, each orderly stop waits for its calls in flight until its drain time is
+    // over, so stopping them in turn would add these waits to the outage.
+    await Promise.all(moving.map((id) => this.#stop(id)));
     cluster.rotateVolumes(moving);
     await Promise.all(moving.map((id) => pause(this.#random.integer(0, 2000)).then(() => cluster.startScribe(id))));
     await this.#betweenSteps();

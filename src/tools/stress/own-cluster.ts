@@ -1,5 +1,5 @@
 /** The default target of a stress run: a local cluster that is started for the run, and suffers a series of faults. */
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
@@ -9,7 +9,7 @@ import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { applicationClient } from '../cluster/application-client.ts';
 import { Cluster, SMALL_SEGMENTS } from '../cluster/cluster.ts';
-import { settingsFlags } from '../cluster/local-cluster.ts';
+import { labelOf, settingsFlags } from '../cluster/local-cluster.ts';
 import { NodeCluster } from '../cluster/node-cluster.ts';
 import { scratchDirectory } from '../cluster/scratch.ts';
 import type { UserMachine } from '../machine/calls.ts';
@@ -32,6 +32,8 @@ export interface OwnClusterOptions {
   readonly isTyped?: boolean;
   /** A user's state machine, which the workers run in place of a built-in one. */
   readonly machine?: UserMachine | null;
+  /** Runs the state machine in this many shards. The workload `streams` does not support this. Default: 1. */
+  readonly shards?: number;
   /** All links use TLS. The workload `streams` does not support this. */
   readonly hasCertificates?: boolean;
   /**
@@ -51,6 +53,12 @@ export interface OwnClusterOptions {
  */
 const SMALL_DATA_BLOBS = { flushBytes: 256 * 1024, flushMillis: 500 };
 
+/**
+ * The election timeout of a run with shards. An election fails if a vote takes longer than the timeout. After a fault, all
+ * shards start and vote at once, on one host and through the relays of this process, which can exceed the default.
+ */
+const SHARDED_ELECTION_MILLIS = 1000;
+
 const SNAPSHOT_LOG_MIB = 16;
 /** Flags for a run with an archive. With them, nearly all data blobs soon become cold, and snapshots are frequent. */
 const WITH_ARCHIVE = {
@@ -59,17 +67,25 @@ const WITH_ARCHIVE = {
 };
 
 /** Returns the server options for the run's cluster. A cluster restored from its archive uses them too. */
-function serverOptions({ directory, program, hasLogs = false, machine }: OwnClusterOptions, { nodeFlags }: Clocks) {
+function serverOptions(
+  { directory, program, hasLogs = false, machine, shards = 1 }: OwnClusterOptions,
+  { nodeFlags }: Clocks,
+) {
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
+  const settingsFile = shards > 1 && machine?.settings ? join(directory, 'settings.json') : undefined;
+  if (settingsFile !== undefined) writeFileSync(settingsFile, JSON.stringify(machine?.settings));
   return {
     format: { ...SMALL_SEGMENTS, allowBuffered: true },
+    flags: shards > 1 ? ['--election-timeout-millis', String(SHARDED_ELECTION_MILLIS)] : [],
     scribeFlags: ['--allow-buffered'],
     nodeFlags,
     hasLogs,
+    shards,
+    settingsFile,
     workerFlags: [
       ...(hasLogs ? ['--flushing', JSON.stringify(SMALL_DATA_BLOBS)] : []),
-      ...settingsFlags(machine?.settings),
+      ...(shards === 1 ? settingsFlags(machine?.settings) : []),
     ],
     logDirectory,
     ...(program === undefined ? {} : { program }),
@@ -81,6 +97,7 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
   const servers = serverOptions(options, clocks);
   const common = {
     logDirectory: servers.logDirectory,
+    shards: options.shards,
     lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
     machine: (path: string) => {
       if (machine?.canSnapshot === false) return fileURLToPath(machine.module);
@@ -92,7 +109,8 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
   };
   if (options.isEmbedded === true) {
     const archived = archive !== null && { archive: { url: archive }, snapshotLogBytes: SNAPSHOT_LOG_MIB * 2 ** 20 };
-    const settings = { allowBuffered: true, ...archived, ...(hasLogs && { flushing: SMALL_DATA_BLOBS }) };
+    const timing = servers.shards > 1 && { electionTimeoutMillis: SHARDED_ELECTION_MILLIS };
+    const settings = { allowBuffered: true, ...timing, ...archived, ...(hasLogs && { flushing: SMALL_DATA_BLOBS }) };
     return await NodeCluster.startNodes({ ...common, machineSettings: machine?.settings, settings });
   }
   return await Cluster.start({
@@ -128,20 +146,24 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     ...(cluster instanceof NodeCluster && {
       workers: cluster.addresses,
       http: cluster.httpAddresses,
-      healthy: () => checkVoters(cluster),
-      throughApplications: () => applicationClient(cluster.httpAddresses, () => answered++),
+      healthy: async () => void (await cluster.inEachShard(() => checkVoters(cluster), cluster.allShards)),
+      throughApplications: (shard) => applicationClient(cluster.httpAddresses, () => answered++, shard),
       stats: () => ({ 'calls answered through the applications': answered }),
     }),
     access: { ...ANYBODY, security },
     tls,
+    shards: cluster.shards,
     prefix: '',
     minFaults: options.faults.length,
     phase(timeline, served) {
       const name = next();
       const random = new Random(options.seed + timeline.faults.length + 1);
+      // A fault that aims at a leader, a snapshot or an archive takes those of one shard.
+      if (cluster.shards.length > 1) cluster.shard = random.pick(cluster.shards);
+      const aim = cluster.shard === 0 ? '' : ` (aimed at shard ${labelOf(cluster.shard)})`;
       return timeline.during(
         name,
-        () => FAULTS[name](cluster, random, { clocks, store }),
+        async () => (await FAULTS[name](cluster, random, { clocks, store })) + aim,
         () => untilCaughtUp(cluster).then(served),
       );
     },

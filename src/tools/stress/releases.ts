@@ -84,13 +84,14 @@ export async function restartInTurn(cluster: Cluster): Promise<void> {
   for (const { id } of cluster.workers) {
     await cluster.process(id).stop();
     await cluster.startWorker(id);
-    await until(`${id} to serve`, async () => (await cluster.workerStatus(id))?.notReady === null || undefined);
+    const serves = async () => (await cluster.workerStatus(id))?.notReady === null || undefined;
+    await cluster.inEachShard(() => until(`${id} to serve`, serves));
   }
 }
 
 /**
  * Deploys a new release by restarting the workers in turn. Resolves with null when the cluster runs the release, or
- * with the leader's reason for refusing a lossy release.
+ * with a leader's reason if all shards refuse a lossy release.
  */
 export async function rollOut(cluster: Cluster, number: number, isLossy = false): Promise<string | null> {
   writeRelease(cluster.machineDirectory, number, isLossy);
@@ -101,5 +102,8 @@ export async function rollOut(cluster: Cluster, number: number, isLossy = false)
     // Keep waiting if a correct release is refused. Its dry run may have failed on a busy host, and will be repeated.
     return isLossy ? (status?.deploy?.refusal ?? undefined) : undefined;
   };
-  return await until(`release ${number} to run, or to be refused`, outcome, DRY_RUN_MILLIS);
+  const outcomes = await cluster.inEachShard(() =>
+    until(`release ${number} to run, or to be refused`, outcome, DRY_RUN_MILLIS),
+  );
+  return outcomes.includes(null) ? null : outcomes[0]!;
 }

@@ -20,15 +20,17 @@ import { workerStatus } from '../../net/rpc/status-queries.ts';
 import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../ops/operator/monitor/overview.ts';
 import { scriptorium } from '../cluster/command.ts';
+import { shardFlagsOf } from '../cluster/local-cluster.ts';
 import { until } from '../cluster/until.ts';
 import type { Recorded } from '../load/recorder.ts';
 import { WrongAnswer } from './answers.ts';
 import { HostWatch } from './host-watch.ts';
 import { Random } from './random.ts';
+import { openInShard, sumOfStats } from './shards.ts';
 import { openStore } from './store-workload.ts';
 import type { Servers, Stats, Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
-import type { OpenWorkload, Workload } from './workload.ts';
+import type { OpenWorkload, Workload, WorkloadContext } from './workload.ts';
 
 export interface StressOptions {
   /** The minimum duration. The run continues beyond it until every kind of fault has been injected once. */
@@ -40,6 +42,8 @@ export interface StressOptions {
   /** The workloads, which run concurrently. Default: the workload of the key-value store. */
   readonly workloads?: readonly OpenWorkload[];
   readonly onFault?: (fault: FaultRecord) => void;
+  /** Called at intervals while one step of the run takes long, so that a slow run can be told from a hung one. */
+  readonly onWaiting?: (text: string) => void;
   /** Aborting ends the run early. The calls made until then are still checked. */
   readonly signal?: AbortSignal;
 }
@@ -54,6 +58,7 @@ interface ServerEvent {
 }
 
 const ANSWER_MILLIS = 2000;
+const WAITING_MILLIS = 30_000;
 
 /**
  * Returns the events that the servers recorded during the run, oldest first. They reveal elections, and faults that the
@@ -91,13 +96,16 @@ const VERIFY_FOUND_WRONG = 5;
 class Stress {
   readonly #options: StressOptions;
   readonly #target: Target;
-  readonly #timeline = new Timeline();
+  readonly #timeline = new Timeline((name) => this.#begin(`the fault ${name}`));
   readonly #workloads: Workload[] = [];
   readonly #hosts: HostWatch;
   #verdict: StressResult['verdict'] = 'valid';
   #report = '';
   #phases = 0;
   #restored: Stats | undefined;
+  /** What the run is doing now, in words. */
+  #step = '';
+  #reminder: NodeJS.Timeout | undefined;
 
   constructor(options: StressOptions, target: Target) {
     this.#options = options;
@@ -108,16 +116,21 @@ class Stress {
   async run(): Promise<StressResult> {
     const sampling = setInterval(() => void this.#hosts.sample(this.#timeline.seconds), 1000);
     try {
+      this.#begin('the load');
       await Promise.all([this.#open(), this.#hosts.findScribes().then(() => this.#hosts.sample(0))]);
       await this.#unlessItFails(() => this.#runPhases());
+      this.#begin('the last reads');
       // Check the last phase even if the cluster did not recover: the answers given until then may have been wrong.
       if (this.#verdict !== 'invalid') await this.#unlessItFails(() => this.#closePhase((it) => it.finish()));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain(this.#target));
-      if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs());
+      for (const shard of new Set([0, ...this.#shards]))
+        if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs(shard));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#restore());
+      this.#begin("the check of the cluster's health");
       if (this.#verdict === 'valid') await this.#unlessItFails(async () => this.#target.healthy?.());
     } finally {
       clearInterval(sampling);
+      clearInterval(this.#reminder);
       this.#hosts.close();
       await this.#each((it) => it.close(this.#verdict === 'valid'));
     }
@@ -125,7 +138,7 @@ class Stress {
       verdict: this.#verdict,
       report: this.#report,
       calls: this.#timeline.calls,
-      stats: Object.assign({}, ...this.#workloads.map((it) => it.stats()), this.#target.stats?.(), this.#restored),
+      stats: { ...sumOfStats(this.#workloads.map((it) => it.stats())), ...this.#target.stats?.(), ...this.#restored },
       phases: this.#phases,
       faults: this.#timeline.faults,
       gaps: this.#timeline.gaps,
@@ -135,11 +148,30 @@ class Stress {
     };
   }
 
+  get #shards(): readonly number[] {
+    return this.#target.shards ?? [0];
+  }
+
+  #begin(step: string): void {
+    this.#step = step;
+    clearInterval(this.#reminder);
+    this.#reminder = setInterval(() => {
+      const { acknowledgedWrites } = this.#timeline.calls;
+      this.#options.onWaiting?.(`still busy with ${step}; acknowledged writes so far: ${acknowledgedWrites}`);
+    }, WAITING_MILLIS);
+  }
+
   async #open(): Promise<void> {
     const { seed, directory, workloads = [openStore] } = this.#options;
-    const shared = { target: this.#target, random: new Random(seed), directory, observe: this.#timeline.observe };
-    for (const open of workloads)
-      this.#workloads.push(await open({ ...shared, fail: ({ verdict, report }) => this.#fail(verdict, report) }));
+    const shared = { target: this.#target, random: new Random(seed), directory };
+    for (const shard of this.#shards) {
+      const context: WorkloadContext = {
+        ...shared,
+        observe: (call) => this.#timeline.observe(call, shard),
+        fail: ({ verdict, report }) => this.#fail(verdict, report),
+      };
+      for (const open of workloads) this.#workloads.push(await openInShard(open, context, shard));
+    }
   }
 
   async #each(step: (workload: Workload) => Promise<void>): Promise<void> {
@@ -151,6 +183,7 @@ class Stress {
   }
 
   async #restore(): Promise<void> {
+    this.#begin('the restore from the archive');
     this.#restored = await this.#target.restore?.((servers) => this.#readAgain(servers));
   }
 
@@ -165,7 +198,10 @@ class Stress {
       await step();
     } catch (error) {
       const { message } = error as Error;
-      this.#fail(error instanceof WrongAnswer ? 'invalid' : 'unknown', `the run ended early: ${message}`);
+      this.#fail(
+        error instanceof WrongAnswer ? 'invalid' : 'unknown',
+        `the run ended early, during ${this.#step}: ${message}`,
+      );
       const halted = await this.#whyHalted();
       if (halted !== null) this.#fail('invalid', `the cluster has halted and reports lost data: ${halted}`);
     }
@@ -176,9 +212,13 @@ class Stress {
    * must survive every injected fault.
    */
   async #whyHalted(): Promise<string | null> {
-    if (!this.#timeline.isHalted) return null;
+    const { haltedShards } = this.#timeline;
+    if (haltedShards.size === 0) return null;
     const { workers, access } = this.#target;
-    const all = await Promise.all(workers.map((address) => workerStatus(address, access)));
+    const asked = [...haltedShards].flatMap((shard) =>
+      workers.map((address) => workerStatus(address, { ...access, shard })),
+    );
+    const all = await Promise.all(asked);
     return all.map((status) => status?.notReady ?? '').find((reason) => reason.startsWith('HALTED')) ?? 'HALTED';
   }
 
@@ -207,9 +247,10 @@ class Stress {
       this.#fail('unknown', 'the run was stopped early; nothing wrong was found until then');
   }
 
-  async #compareLogs(): Promise<void> {
+  async #compareLogs(shard: number): Promise<void> {
+    this.#begin("the comparison of the scribes' logs");
     const { clusterFlags, tls } = this.#target;
-    const flags = [...clusterFlags, ...(tls === undefined ? [] : ['--tls', tls])];
+    const flags = [...clusterFlags, ...shardFlagsOf(shard), ...(tls === undefined ? [] : ['--tls', tls])];
     let output = '';
     let ended: number | null = null;
     try {

@@ -5,6 +5,7 @@
  * are then deleted, so a long run needs little more memory than a short one. A sample of keys from each phase is kept
  * and read again at the end of the run.
  */
+import { Client } from '../../node/client/client.ts';
 import { until } from '../cluster/until.ts';
 import { WrongAnswer } from './answers.ts';
 import { BankLoad, type BankPhase, keysOfBank } from './bank.ts';
@@ -14,7 +15,7 @@ import { checkHistory } from './linearizability/check.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
 import { ClientAccess } from './store-access.ts';
-import { callerOf, type Servers, type Stats } from './target.ts';
+import { callerOf, clientOptionsOf, type Servers, type Stats, type Target } from './target.ts';
 import { WorkerReader } from './worker-reader.ts';
 import type { Workload, WorkloadContext } from './workload.ts';
 
@@ -25,15 +26,30 @@ const WRITES_BETWEEN = 100;
 const READ_MILLIS = 3_000;
 /** The number of values from each phase that are kept, and read again at the end of the run. */
 const KEPT_VALUES = 100;
+/** A reader rests this long before each read, for each other shard. */
+const READER_REST_MILLIS = 30;
+
+/**
+ * Returns one shard's part of `total`. This process also relays all traffic between the servers, so a full set of clients
+ * for each shard would delay that traffic until no election succeeds. A part is at least 2, so that clients still contend.
+ */
+const partOf = (total: number, { shards = [0] }: Target): number => Math.max(2, Math.ceil(total / shards.length));
 
 export async function openStore(context: WorkloadContext): Promise<Workload> {
   const { target, random, observe } = context;
-  const { workers, tls, access, prefix } = target;
-  const accesses = Array.from({ length: CLIENTS }, (_, number) => new ClientAccess(callerOf(target, number)));
-  const readers = workers.map((_, at) => new WorkerReader(() => workers[at % workers.length]!, access));
+  const { workers, access, prefix, shards = [0] } = target;
+  const restMillis = READER_REST_MILLIS * (shards.length - 1);
+  const accesses = Array.from(
+    { length: partOf(CLIENTS, target) },
+    (_, number) => new ClientAccess(callerOf(target, number)),
+  );
+  const readers = workers.map((_, at) => new WorkerReader(() => workers[at % workers.length]!, access, restMillis));
   const load = new Load(accesses, random.fork(), { prefix, observe, readers });
   try {
-    const bank = await BankLoad.connect({ workers, tls }, TELLERS, random.fork(), { prefix, observe });
+    const bank = await BankLoad.connect(clientOptionsOf(target), partOf(TELLERS, target), random.fork(), {
+      prefix,
+      observe,
+    });
     return new StoreWorkload(context, load, bank);
   } catch (error) {
     load[Symbol.dispose]();
@@ -55,7 +71,7 @@ class StoreWorkload implements Workload {
     this.#load = load;
     this.#bank = bank;
     this.#files = new HistoryFiles(context.directory);
-    this.#remover = new ClientAccess(context.target.workers, context.target.tls);
+    this.#remover = new ClientAccess(Client.connect(clientOptionsOf(context.target)));
   }
 
   start(): void {
@@ -64,7 +80,7 @@ class StoreWorkload implements Workload {
   }
 
   served(): Promise<void> {
-    return this.#load.moreWrites(WRITES_BETWEEN);
+    return this.#load.moreWrites(partOf(WRITES_BETWEEN, this.#context.target));
   }
 
   closePhase(): Promise<void> {
@@ -75,8 +91,8 @@ class StoreWorkload implements Workload {
     return this.#check(Promise.all([this.#load.finish(), this.#bank.finish()]));
   }
 
-  async readAgain({ workers, tls }: Servers): Promise<void> {
-    const access = new ClientAccess(workers, tls);
+  async readAgain(servers: Servers): Promise<void> {
+    const access = new ClientAccess(Client.connect(clientOptionsOf(servers)));
     try {
       for (const [key, value] of this.#kept) {
         const result = await until(`an answer to a read of ${key}`, async () => {

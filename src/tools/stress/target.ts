@@ -4,7 +4,7 @@
  */
 
 import type { Access } from '../../net/security.ts';
-import { Client } from '../../node/client/client.ts';
+import { Client, type ClientOptions } from '../../node/client/client.ts';
 import type { Finished } from '../cluster/command.ts';
 import type { Caller } from './store-access.ts';
 import type { FaultRecord, Timeline } from './timeline.ts';
@@ -18,6 +18,7 @@ export interface Servers {
   readonly workers: readonly string[];
   /** Addresses of the workers' HTTP ports, if they are known. */
   readonly http?: readonly string[];
+  /** Its field `shard` says which shard the clients use. */
   readonly access: Access;
   /** The directory with the certificates, if the cluster needs any. */
   readonly tls: string | undefined;
@@ -25,20 +26,32 @@ export interface Servers {
    * Present only for embedded nodes. Returns a client that sends its calls to the test applications in which the nodes
    * are embedded (cluster/node-main.ts), instead of connecting to the workers.
    */
-  throughApplications?(): Caller;
+  throughApplications?(shard?: number): Caller;
 }
+
+/** Returns the same servers, as the clients of one shard reach them. */
+export const inShard = <Given extends Servers>(servers: Given, shard: number): Given =>
+  shard === 0 ? servers : { ...servers, access: { ...servers.access, shard } };
+
+export const clientOptionsOf = ({ workers, tls, access }: Servers): ClientOptions => ({
+  workers,
+  tls,
+  shard: access.shard,
+});
 
 /**
  * Connects the client with the given `number` in a workload. If the nodes are embedded, odd-numbered clients call
  * through the applications that embed them.
  */
-export const callerOf = async (servers: Omit<Servers, 'access'>, number: number): Promise<Caller> =>
-  (number % 2 === 1 ? servers.throughApplications?.() : undefined) ??
-  (await Client.connect({ workers: servers.workers, tls: servers.tls }));
+export const callerOf = async (servers: Servers, number: number): Promise<Caller> =>
+  (number % 2 === 1 ? servers.throughApplications?.(servers.access.shard) : undefined) ??
+  (await Client.connect(clientOptionsOf(servers)));
 
 export interface Target extends Servers {
   /** The flags that name the cluster to a command of `scriptorium`, without `--tls`. */
   readonly clusterFlags: readonly string[];
+  /** The shards that run the state machine. Each gets its own instance of every workload. Default: shard 0. */
+  readonly shards?: readonly number[];
   /** A string that every key written by the run contains. Other users of the cluster must not have it in their keys. */
   readonly prefix: string;
   /** The run continues until at least this many faults have occurred. */

@@ -1,6 +1,7 @@
 /**
  * Records what the clients of a stress run experience over time: the number and latency of calls, and the gaps in which
- * no write is acknowledged. Also records when each fault began and ended.
+ * no write is acknowledged. Also records when each fault began and ended. Gaps are measured in each shard, because the
+ * writes of the other shards would hide the outage of one.
  */
 import { type Recorded, Recorder } from '../load/recorder.ts';
 import type { Call } from './clients.ts';
@@ -14,7 +15,7 @@ export interface FaultRecord {
   readonly endSeconds: number;
   /** When the cluster had recovered: all servers had caught up, and the workloads made progress again. */
   readonly recoveredSeconds: number;
-  /** The longest time without an acknowledged write, between the start of the fault and the recovery. */
+  /** The longest time without an acknowledged write in some shard, from the start of the fault to the recovery. */
   readonly longestGapMillis: number;
 }
 
@@ -33,43 +34,52 @@ const OUTAGE_MILLIS = 250;
 export class Timeline {
   readonly calls: CallCounts = { acknowledgedWrites: 0, answeredReads: 0, unknown: 0, notExecuted: 0 };
   readonly faults: FaultRecord[] = [];
-  /** Each outage, from the last acknowledged write to the next, in seconds since the run began. */
+  /** Each outage, from the last acknowledged write to the next, in seconds since the run began. None overlap. */
   readonly gaps: { readonly from: number; readonly to: number }[] = [];
-  /** True if a call has failed with HALTED, and no write has been acknowledged since. */
-  isHalted = false;
+  /** The shards in which a call has failed with HALTED, and no write has been acknowledged since. */
+  readonly haltedShards = new Set<number>();
   readonly #startMillis = performance.now();
   readonly #recorder = new Recorder(this.#startMillis);
-  #lastWriteMillis = this.#startMillis;
+  /** When each shard last acknowledged a write. */
+  readonly #lastWriteMillis = new Map<number, number>();
   #lastCallMillis: number | undefined;
   #longestGapMillis = 0;
+  readonly #onInjecting: (name: string) => void;
+
+  /** `onInjecting` is called with the name of each fault, when that fault begins. */
+  constructor(onInjecting: (name: string) => void = () => {}) {
+    this.#onInjecting = onInjecting;
+  }
 
   get seconds(): number {
     return (performance.now() - this.#startMillis) / 1000;
   }
 
   /** Records a call that has ended. */
-  readonly observe = ({ isWrite, startMillis, endMillis, outcome }: Call): void => {
+  readonly observe = ({ isWrite, startMillis, endMillis, outcome }: Call, shard = 0): void => {
     this.#lastCallMillis = endMillis;
-    if (isWrite && this.calls.acknowledgedWrites > 0) this.#noteGap(endMillis);
+    const lastWriteMillis = this.#lastWriteMillis.get(shard);
+    if (isWrite && lastWriteMillis !== undefined) this.#noteGap(lastWriteMillis, endMillis);
     if (outcome.kind !== 'answered') {
       this.calls[outcome.kind === 'unknown' ? 'unknown' : 'notExecuted'] += 1;
       if (outcome.kind === 'unknown') this.#recorder.wait(startMillis, startMillis, endMillis);
       this.#recorder.fail(outcome.why);
-      this.isHalted ||= outcome.why === 'HALTED';
+      if (outcome.why === 'HALTED') this.haltedShards.add(shard);
       return;
     }
     this.#recorder.acknowledge(1, startMillis, startMillis, endMillis);
     this.calls[isWrite ? 'acknowledgedWrites' : 'answeredReads'] += 1;
     if (!isWrite) return;
-    this.isHalted = false;
-    this.#longestGapMillis = Math.max(this.#longestGapMillis, endMillis - this.#lastWriteMillis);
-    this.#lastWriteMillis = endMillis;
+    this.haltedShards.delete(shard);
+    this.#longestGapMillis = Math.max(this.#longestGapMillis, endMillis - (lastWriteMillis ?? this.#startMillis));
+    this.#lastWriteMillis.set(shard, endMillis);
   };
 
   /** Runs `inject` and then `recovery`, and records them as one fault. `inject` resolves to the fault's description. */
   async during(name: string, inject: () => Promise<string>, recovery: () => Promise<void>): Promise<FaultRecord> {
     const startSeconds = this.seconds;
     this.#longestGapMillis = 0;
+    this.#onInjecting(name);
     const description = await inject();
     const endSeconds = this.seconds;
     await recovery();
@@ -85,7 +95,7 @@ export class Timeline {
    * @param time - Returns a promise that resolves when the period ends.
    */
   async watch(time: () => Promise<void>): Promise<FaultRecord | null> {
-    const since = (this.#lastWriteMillis - this.#startMillis) / 1000;
+    const since = (Math.max(this.#startMillis, ...this.#lastWriteMillis.values()) - this.#startMillis) / 1000;
     await time();
     const [gap] = this.gaps
       .filter(({ from }) => from >= since)
@@ -108,10 +118,10 @@ export class Timeline {
    * Adds an outage to `gaps`, or extends the current one, if no write was acknowledged for too long. Failed writes call
    * this method too, so that an outage that never ends is still recorded.
    */
-  #noteGap(endMillis: number): void {
-    if (endMillis - this.#lastWriteMillis <= OUTAGE_MILLIS) return;
-    const from = (this.#lastWriteMillis - this.#startMillis) / 1000;
-    if (this.gaps.at(-1)?.from === from) this.gaps.pop();
+  #noteGap(lastWriteMillis: number, endMillis: number): void {
+    if (endMillis - lastWriteMillis <= OUTAGE_MILLIS) return;
+    let from = (lastWriteMillis - this.#startMillis) / 1000;
+    while (this.gaps.length > 0 && this.gaps.at(-1)!.to > from) from = Math.min(from, this.gaps.pop()!.from);
     this.gaps.push({ from, to: (endMillis - this.#startMillis) / 1000 });
   }
 }

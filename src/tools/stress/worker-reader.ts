@@ -19,18 +19,21 @@ const AFTER_FAILURE_MILLIS = 20;
 export class WorkerReader implements StoreAccess {
   readonly #address: () => string;
   readonly #access: Access;
+  readonly #restMillis: number;
   #connection: Connection | null = null;
   #hasFailed = false;
   #isClosed = false;
 
   /** `address` is called for each new connection, because the worker's host may have been replaced. */
-  constructor(address: () => string, access: Access) {
+  constructor(address: () => string, access: Access, restMillis = 0) {
+    this.#restMillis = restMillis;
     this.#address = address;
     this.#access = access;
   }
 
   /** Connects if necessary. It tries only once, because the worker may never come back. */
   async ready(): Promise<void> {
+    if (this.#restMillis > 0) await pause(this.#restMillis);
     if (this.#hasFailed) await pause(AFTER_FAILURE_MILLIS);
     if (this.#connection?.isOpen !== true)
       this.#connection = await connectTo(workerAt(this.#address()), this.#access).catch(() => null);

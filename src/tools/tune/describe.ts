@@ -2,6 +2,7 @@
 
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
 import { crowdingOf } from '../bench/summary.ts';
+import { freshSegmentsOf } from '../load/hardware.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Load, type Point, WORTH } from './load-choice.ts';
 import { ownerOf, type Setting } from './settings.ts';
@@ -110,6 +111,7 @@ export function summaryOf(report: TuneReport): readonly string[] {
   const gives = `${formatCount(point.throughput)} ${unitOf(report)}/s, p50 ${formatMicros(p50)}, p99 ${formatMicros(p99)}`;
   return [
     ...warningsOf(report),
+    ...freshSegmentsOf(report.hardware),
     `Best here: ${loadInWords(report, point)}. ${report.abRun?.verdict.kind === 'behind' ? 'Before any change, that' : 'That'} gives ${gives}.`,
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
     ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),

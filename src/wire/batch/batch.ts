@@ -8,10 +8,11 @@
  *   56 section: exactly `count` entries, encoded as in entries.ts
  *
  * Two kinds of batches have a special section. A no-op batch stores a single entry, but occupies `count` indexes of the
- * log. A bulk batch holds part of an out-of-line value, or the plan of a data blob, in the format of bulk.ts.
+ * log. A bulk batch holds part of an out-of-line value, or a plan of an earlier build, in the format of bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
+import { bufferView } from '../../base/bytes.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
@@ -112,7 +113,7 @@ export function encodeBatch(parts: BatchParts): Batch {
   finishBatch(bytes, parts);
   const { kind, term, firstIndex, count, timestampMillis } = parts;
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes };
-  return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
+  return kind === 'configuration' ? Object.assign(batch, { configuration: readLoggedConfiguration(batch) }) : batch;
 }
 
 /**
@@ -124,7 +125,7 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
   const { count, section } = writer.take();
   checkSectionBytes(section.length);
   const start = section.byteOffset - BATCH_HEADER_BYTES;
-  const bytes = Buffer.from(section.buffer as ArrayBuffer, start, BATCH_HEADER_BYTES + section.length);
+  const bytes = bufferView(section.buffer, start, BATCH_HEADER_BYTES + section.length);
   const { kind, term, firstIndex, timestampMillis } = place;
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes };
   if (kind === 'synthetic') defuseNote(section);
@@ -209,7 +210,7 @@ const RESTORE_MARK: Codec<RestoreMark> = struct({ lastIndex: u64, holds: flag })
  */
 export function encodeRestoreMark(place: BatchPlace, restored: RestoreMark): Batch {
   const section = encodeEntry(RESTORE_MARK.encode(restored));
-  return { ...encodeBatch({ ...place, kind: 'noop', count: 1, section }), restored };
+  return Object.assign(encodeBatch({ ...place, kind: 'noop', count: 1, section }), { restored });
 }
 
 export const encodeConfigurationBatch = (place: BatchPlace, configuration: Configuration): Batch =>
@@ -219,10 +220,8 @@ export const encodeConfigurationBatch = (place: BatchPlace, configuration: Confi
 export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
   const writer = new ByteWriter(SKIP_BYTES);
   writer.u64(index);
-  return {
-    ...encodeBatch({ ...place, kind: 'skip', count: 1, section: encodeEntry(writer.written()) }),
-    skipped: index,
-  };
+  const section = encodeEntry(writer.written());
+  return Object.assign(encodeBatch({ ...place, kind: 'skip', count: 1, section }), { skipped: index });
 }
 
 const CODE_UPGRADE: Codec<CodeUpgrade> = struct({
@@ -233,14 +232,17 @@ const CODE_UPGRADE: Codec<CodeUpgrade> = struct({
 
 /** Encodes a code upgrade. Its only entry names the old and the new module of the state machine. */
 export function encodeCodeUpgradeBatch(place: BatchPlace, codeUpgrade: CodeUpgrade): Batch {
-  return {
-    ...encodeBatch({ ...place, kind: 'codeUpgrade', count: 1, section: encodeEntry(CODE_UPGRADE.encode(codeUpgrade)) }),
-    codeUpgrade,
-  };
+  const section = encodeEntry(CODE_UPGRADE.encode(codeUpgrade));
+  return Object.assign(encodeBatch({ ...place, kind: 'codeUpgrade', count: 1, section }), { codeUpgrade });
 }
 
+/**
+ * A busy log gets a note every second. With a spread in place of `Object.assign`, Node.js 20 would give these batches ever
+ * new hidden classes, and V8 would discard the optimized code of the functions that handle batches (decision 0058).
+ */
 export function encodeNoteBatch(place: BatchPlace, note: ReplayNote): Batch {
-  return { ...encodeBatch({ ...place, kind: 'synthetic', count: 1, section: encodeNoteSection(note) }), note };
+  const section = encodeNoteSection(note);
+  return Object.assign(encodeBatch({ ...place, kind: 'synthetic', count: 1, section }), { note });
 }
 
 export const batchSection = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
@@ -270,12 +272,13 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   checkSense(batch);
   if (isBulk(kind))
     return withStub(Object.assign(batch, { place: asBadBatch(() => readBulkHead(kind, batchSection(batch.bytes))) }));
-  if (kind === 'noop' && sectionBytes > ENTRY_HEADER_BYTES) return { ...batch, restored: readRestoreMark(batch) };
+  if (kind === 'noop' && sectionBytes > ENTRY_HEADER_BYTES)
+    return Object.assign(batch, { restored: readRestoreMark(batch) });
   const note = kind === 'synthetic' && count === 1 ? noteIn(batchSection(batch.bytes)) : undefined;
-  if (note !== undefined) return { ...batch, note };
-  if (kind === 'skip') return { ...batch, skipped: readSkipped(batch) };
-  if (kind === 'codeUpgrade') return { ...batch, codeUpgrade: readCodeUpgrade(batch) };
-  return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
+  if (note !== undefined) return Object.assign(batch, { note });
+  if (kind === 'skip') return Object.assign(batch, { skipped: readSkipped(batch) });
+  if (kind === 'codeUpgrade') return Object.assign(batch, { codeUpgrade: readCodeUpgrade(batch) });
+  return kind === 'configuration' ? Object.assign(batch, { configuration: readLoggedConfiguration(batch) }) : batch;
 }
 
 /** Reads a batch's first index and entry count. Verifies no checksum. Throws BAD_BATCH if no batch is at `offset`. */

@@ -1,7 +1,6 @@
 /**
  * The format of bulk batches. A bulk batch carries large content that only scribes need: a part of a command's
- * out-of-line value, or the plan from which scribes assemble a data blob. Other readers of the log get a *stub*, which
- * is the same batch without the content.
+ * out-of-line value. Other readers of the log get a *stub*, which is the same batch without the content.
  *
  * The batch has one entry with three parts:
  * - a *place*: u64 data blob id, u32 offset, u32 length;
@@ -12,7 +11,8 @@
  * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums. The place says where
  *   the blocks belong, and in which data blob. Each block's checksum is XORed with a salt that depends on the block's
  *   position (`toggleSalt` in blob.ts).
- * - `plan`: the content is a plan (data-blob-plan.ts). The place has the data blob's id and the plan's length.
+ * - `plan`: earlier builds wrote this kind, to have the scribes assemble a data blob (decision 0158). It is still
+ *   stored and replicated, but nothing reads its content. The place has the data blob's id and the content's length.
  *
  * An `outOfLineValue` batch with the data blob id 0 and no content is special. It closes the data blob that currently
  * receives out-of-line values.

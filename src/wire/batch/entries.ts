@@ -7,6 +7,7 @@
  *   adds a place.
  */
 
+import { copyInto } from '../../base/bytes.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
@@ -90,10 +91,10 @@ export class EntryWriter {
   appendSection(section: Uint8Array, count: number, session: SessionHeader | null = null): void {
     const head = session === null ? 0 : SESSION_HEADER_BYTES;
     const start = this.#reserve(head + section.length);
-    this.#bytes.set(section, start + head);
+    copyInto(this.#bytes, start + head, section);
     this.#count += count;
     if (session === null) return;
-    this.#bytes.writeUInt32LE(HAS_SESSION + head + u32At(section, 0), start);
+    putU32(this.#bytes, start, HAS_SESSION + head + u32At(section, 0));
     writeSessionHeader(this.#bytes, start + ENTRY_HEADER_BYTES, session);
   }
 

@@ -5,6 +5,7 @@
  *   u48 session | u32 key | u48 sequence | u32 (sequence - firstOpen) | u32 count
  */
 import { u32At } from '../byte-reader.ts';
+import { putU32 } from '../byte-writer.ts';
 
 export const SESSION_HEADER_BYTES = 24;
 const TWO_32 = 2 ** 32;
@@ -24,10 +25,10 @@ export interface SessionHeader {
 
 export function writeSessionHeader(bytes: Buffer, offset: number, header: SessionHeader): void {
   writeU48(bytes, offset, header.session);
-  bytes.writeUInt32LE(header.key, offset + 6);
+  putU32(bytes, offset + 6, header.key);
   writeU48(bytes, offset + 10, header.sequence);
-  bytes.writeUInt32LE(header.sequence - header.firstOpen, offset + 16);
-  bytes.writeUInt32LE(header.count, offset + 20);
+  putU32(bytes, offset + 16, header.sequence - header.firstOpen);
+  putU32(bytes, offset + 20, header.count);
 }
 
 /** Decodes the session header at `offset`. The caller must have checked that the header is complete and valid. */
@@ -53,8 +54,10 @@ export function countInCall(bytes: Uint8Array, offset: number): number {
 }
 
 function writeU48(bytes: Buffer, offset: number, value: number): void {
-  bytes.writeUInt32LE(value % TWO_32, offset);
-  bytes.writeUInt16LE(Math.floor(value / TWO_32), offset + 4);
+  const high = value < TWO_32 ? 0 : Math.floor(value / TWO_32);
+  putU32(bytes, offset, value >>> 0);
+  bytes[offset + 4] = high;
+  bytes[offset + 5] = high >>> 8;
 }
 
 function u48At(bytes: Uint8Array, offset: number): number {

@@ -26,6 +26,7 @@ export class FlushedLogs {
   readonly sender: Sender;
   flusher: Flusher;
   cold: ColdTier | null = null;
+  isClusterStopping = false;
   #machine = createNamedLogs();
   #pages = this.#newReader();
   readonly #flushBytes: number;
@@ -46,7 +47,6 @@ export class FlushedLogs {
         const place = outOfLineValue && this.dataBlobs.place(this.#machine, ++this.index, outOfLineValue);
         if (place?.offset === 0) systemClock.setTimer(1000, () => this.#closeDataBlob());
         const result = this.#machine.apply(command, new Entry(++this.index, 1, this.now, place)) as Uint8Array;
-        this.dataBlobs.log.set(this.index, Buffer.from(command));
         this.flusher.applied();
         return { index: this.index, result };
       },
@@ -111,6 +111,12 @@ export class FlushedLogs {
     const flushing = { flushBytes: this.#flushBytes, flushMillis: 1000 };
     const loggedMillis = () => this.now;
     const host = { sender, dataBlobs, flushing, readApplied, loggedMillis, isLeader: () => true, logger: silentLogger };
-    return new Flusher({ ...host, readHint: readApplied, coldTier: () => this.cold, resumeWrites() {} });
+    return new Flusher({
+      ...host,
+      readHint: readApplied,
+      coldTier: () => this.cold,
+      resumeWrites() {},
+      isClusterStopping: () => this.isClusterStopping,
+    });
   }
 }

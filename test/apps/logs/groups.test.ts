@@ -80,17 +80,19 @@ test('a record is redelivered at its deadline, which makes the earlier delivery 
   assert.equal(shown(await take(3)), '2×2');
 });
 
-test('a released record waits for its delay, and counts towards maxPending meanwhile', async () => {
+test('a released record waits for its delay, and leaves its place in maxPending to another', async () => {
   const { local, take } = await withJobs(3, { maxPending: 2 });
   const [one, two] = await take(3);
   await one.release({ delayMillis: 5000 });
   await two.release();
   assert.equal(await one.ack(), false);
   const again = await take(3);
-  assert.equal(shown(again), '2×2');
-  await again[0].ack();
-  local.now += 5000;
-  assert.equal(shown(await take(3)), '1×2 3×1');
+  assert.equal(shown(again), '2×2 3×1');
+  await Promise.all(again.map((message) => message.ack()));
+  local.now += 4999;
+  assert.equal(shown(await take(3)), '');
+  local.now += 1;
+  assert.equal(shown(await take(3)), '1×2');
 });
 
 test('records whose receive answer was lost are redelivered without counting a delivery', async () => {
@@ -104,8 +106,8 @@ test('a record without deliveries left becomes one dead letter, however many con
   const { local, group, take, letters } = await withJobs(2, { maxDeliveries: 2, deadLetter: 'failed' });
   await take(2);
   local.now += 100;
-  const [one] = await take(2);
-  const [two] = await take(2);
+  const [one] = await take(1);
+  const [two] = await take(1);
   await two.ack();
   const early = { kind: GROUP_OPERATION.deadLetter, log: 'jobs', id: valueIn(local, OPEN), index: 1, record: job(1) };
   assert.equal(valueIn(local, early), 0, 'the deadline of the last delivery has not passed');
@@ -241,8 +243,8 @@ test('a snapshot keeps groups, deliveries, deadlines and tokens', async () => {
   assert.deepEqual([local.snapshot(), await group.status()], [snapshot, status]);
   assert.deepEqual([await one.ack(), await two.ack()], [true, false]);
   local.now += 100;
-  assert.equal(shown(await take(9)), '3×2');
-  assert.equal(shown(await take(9)), '4×1');
+  assert.equal(shown(await take(1)), '3×2');
+  assert.equal(shown(await take(1)), '4×1');
   local.now += 100;
   assert.equal(shown(await take(9)), '4×2');
   assert.equal((await letters())[0]?.index, 3);
@@ -251,7 +253,9 @@ test('a snapshot keeps groups, deliveries, deadlines and tokens', async () => {
 test('a group beyond the limits is refused until other groups shrink or are deleted', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('jobs');
-  for (let number = 0; number < 100; number++) await log.group(`g${number}`, { maxPending: 10_000 }).create();
+  const create = (number: number) =>
+    (number < 100 ? log : logs.log(`jobs-${number}`)).group(`g${number}`, { maxPending: 10_000 }).create();
+  await Promise.all(Array.from({ length: 5000 }, (_, number) => create(number)));
   await assert.rejects(logs.log('other').group('g').create(), { code: 'FULL', message: /maxPending/ });
   await log.group('g0', { maxPending: 1 }).create();
   await assert.rejects(log.group('more').create(), { code: 'FULL', message: /100 groups/ });

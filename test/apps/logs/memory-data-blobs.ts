@@ -3,26 +3,21 @@
  * that code which still needs the data blob fails.
  */
 import assert from 'node:assert/strict';
-import { crc32c } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
-import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/data-blob-plan.ts';
 import { fitsReadToken, RANGES } from '../../../src/wire/read-token.ts';
 
 export class MemoryDataBlobs implements DataBlobStore {
   readonly stored = new Map<number, Buffer>();
-  /** The commands that the scribes' log still has, by their index. */
-  readonly log = new Map<number, Buffer>();
-  /** The total size of the data blobs and plans that were sent to the scribes. */
-  sentBytes = 0;
   /** The room for new data blobs. Compaction may use `reserveBytes` more. */
   capacityBytes = Number.POSITIVE_INFINITY;
   reserveBytes = 0;
   calls = 0;
   readTokensUsed = 0;
+  readTokensReleased = 0;
   /** Injects faults by throwing or by delaying. It is awaited before each call, and also after a write. */
   disturb: (call: 'write' | 'read' | 'retain') => Promise<void> | void = () => {};
   #retain = (): void => {};
@@ -52,33 +47,6 @@ export class MemoryDataBlobs implements DataBlobStore {
   }
 
   async write(id: number, bytes: readonly Uint8Array[], isCompacted = false): Promise<void> {
-    for (const { length } of bytes) this.sentBytes += length;
-    await this.#store(id, bytes, isCompacted);
-  }
-
-  async assemble(id: number, plans: readonly Uint8Array[]): Promise<void> {
-    const plan = Buffer.concat(plans);
-    assert.ok(plan.length <= MAX_PLAN_BYTES);
-    this.sentBytes += plan.length;
-    const dataBlob = Buffer.alloc(walkPlan(plan));
-    const copier =
-      (sources: Map<number, Buffer>) =>
-      ({ source, offset, length, to }: Copy) => {
-        if (sources.get(source)?.copy(dataBlob, to, offset, offset + length) !== length)
-          throw new ScriptoriumError('RANGE_GONE', `${source} is gone`);
-      };
-    walkPlan(plan, {
-      literal: (bytes, to) => dataBlob.set(bytes, to),
-      command: copier(this.log),
-      dataBlob: copier(this.stored),
-      check: (start, end, expected) => assert.equal(crc32c(dataBlob, start, end), expected),
-    });
-    let isCompacted = false;
-    walkPlan(plan, { dataBlob: () => (isCompacted = true) });
-    await this.#store(id, [dataBlob], isCompacted);
-  }
-
-  async #store(id: number, bytes: readonly Uint8Array[], isCompacted: boolean): Promise<void> {
     this.calls++;
     await this.disturb('write');
     if (this.bytes + Buffer.concat(bytes).length > this.capacityBytes + (isCompacted ? this.reserveBytes : 0))
@@ -103,12 +71,17 @@ export class MemoryDataBlobs implements DataBlobStore {
     return RANGES.encode(ranges);
   }
 
-  /** Reads the ranges of a read token, as a client does from the scribes. */
-  readonly readRanges = (readToken: Uint8Array): Promise<Uint8Array[]> => {
+  /** Reads the ranges of a read token, as a client does from the scribes. `release` overwrites them, as a reuse would. */
+  readonly readRanges = async (readToken: Uint8Array): Promise<Uint8Array[] & { release(): void }> => {
     this.readTokensUsed++;
-    return Promise.all(
+    const ranges = await Promise.all(
       RANGES.decode(readToken).map(({ dataBlob, offset, length }) => this.read(dataBlob, offset, length)),
     );
+    const release = (): void => {
+      this.readTokensReleased++;
+      for (const range of ranges) range.fill(0xee);
+    };
+    return Object.assign(ranges, { release });
   };
 
   async retain({ index, through, live, open }: Parameters<DataBlobStore['retain']>[0]): Promise<void> {

@@ -7,7 +7,7 @@ import { describe, type TestContext, test } from 'node:test';
 import fc from 'fast-check';
 import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
 import { decodeFlushedPage } from '../../../src/apps/logs/format/flushed-page.ts';
-import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
+import { decodePage, encodeRead, type LogRecord } from '../../../src/apps/logs/format/queries.ts';
 import { DEFAULT_SETTINGS, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { type Move, TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
 import { Victims } from '../../../src/apps/logs/server/tiers/flusher.ts';
@@ -50,7 +50,6 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('delete'), name }),
   fc.record({ kind: fc.constant('fork'), name, at: fc.nat() }),
   fc.record({ kind: fc.constant('failOver') }),
-  fc.record({ kind: fc.constant('dropLog') }),
 );
 /** The faults of successive calls to the scribes: an error, or a delay in milliseconds. */
 const faults = fc.array(fc.constantFrom(0, 0, 0, 2, 30, 400, 'error'), { minLength: 1, maxLength: 23 });
@@ -70,7 +69,6 @@ test('logs keep their records and free unused data blobs under random faults', a
         for (const step of steps) {
           if (step.kind === 'pass') await world.pass(step.millis);
           if (step.kind === 'failOver') world.failOver();
-          if (step.kind === 'dropLog') world.dataBlobs.log.clear();
           if (!('name' in step)) continue;
           const log = world.logs.log(step.name);
           const expected = model.get(step.name)!;
@@ -166,14 +164,13 @@ describe('appends of a few KiB', () => {
       await Promise.all(Array.from({ length }, (_, log) => logs.log(`${log}`).append(recordOf(log, round))));
   };
 
-  test('bypass the tails when spread over many logs, and are merged on the scribes', async (context) => {
+  test('bypass the tails when spread over many logs, and are merged later', async (context) => {
     const world = new FlushedLogs(context, 8 * 2 ** 20);
     await appendTo(world, 750, 9);
     assert.ok(world.catalog.tailBytes < world.catalog.storedBytes / 8);
     await world.pass(5000);
     const query = encodeRead({ log: '7', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
     assert.ok(decodeFlushedPage(await world.ask(query))!.extents.length <= 2);
-    assert.ok(world.dataBlobs.sentBytes < world.catalog.storedBytes / 20);
     assert.deepEqual(
       (await readAll(world.logs.log('7'))).map(({ text }) => text),
       Array.from({ length: 9 }, (_, round) => recordOf(7, round).toString()),
@@ -342,6 +339,18 @@ test('the flusher logs no warning when it fails because its worker stops', async
   assert.equal(warn.mock.callCount(), 0);
 });
 
+test('the flusher reports no failure while the cluster is being stopped, but does if the scribes stay away', async (context) => {
+  const warn = context.mock.method(silentLogger, 'warn');
+  const world = new FlushedLogs(context, 1024);
+  world.isClusterStopping = true;
+  world.dataBlobs.disturb = () => assert.fail('too few scribes answer');
+  await world.logs.log('a').append(Buffer.alloc(4000));
+  await world.pass(500);
+  assert.deepEqual([world.flusher.error, warn.mock.callCount()], [null, 0]);
+  world.isClusterStopping = false;
+  assert.match(String(world.flusher.error), /too few scribes answer/);
+});
+
 test('failures of data blobs', async (context) => {
   const world = new FlushedLogs(context, 1024);
   const log = world.logs.log('a');
@@ -414,15 +423,13 @@ describe('full disks', () => {
     return world;
   }
 
-  for (const isSent of [false, true])
-    test(`one deleted log of sixteen gives its space back${isSent ? ', with sent copies' : ''}`, async (context) => {
-      const world = await full(context);
-      if (isSent) world.dataBlobs.assemble = () => Promise.reject(new ScriptoriumError('RANGE_GONE', 'no source'));
-      await world.logs.log('log-3').delete();
-      await world.pass(60_000);
-      assert.equal(world.dataBlobs.bytes, (15 / 16) * world.dataBlobs.capacityBytes);
-      assert.equal((await readAll(world.logs.log('log-4'))).length, 40);
-    });
+  test('one deleted log of sixteen gives its space back', async (context) => {
+    const world = await full(context);
+    await world.logs.log('log-3').delete();
+    await world.pass(60_000);
+    assert.equal(world.dataBlobs.bytes, (15 / 16) * world.dataBlobs.capacityBytes);
+    assert.equal((await readAll(world.logs.log('log-4'))).length, 40);
+  });
 
   test('an unreadable data blob does not keep the others from giving their space back', async (context) => {
     const world = await full(context);
@@ -560,6 +567,79 @@ describe('a reader with read tokens', () => {
     assert.ok(world.dataBlobs.readTokensUsed > 0 && bytes <= 2 ** 20, `${bytes} bytes`);
   });
 
+  /** Writes 40 MB in extents of 200 kB, with records in memory between them and a long record among them. */
+  async function writtenLong(context: TestContext) {
+    const world = new FlushedLogs(context, 2 ** 30);
+    const log = world.logs.log('a');
+    const sizes = Array.from({ length: 220 }, (_, at) => (at === 100 ? 5_000_000 : at % 7 === 6 ? 10 : 200_000));
+    for (const [at, size] of sizes.entries()) await log.append(Buffer.alloc(size, at));
+    const expected = sizes.map((size, at) => [at + 1, size, at, at]);
+    const queries = context.mock.method(world as { ask: FlushedLogs['ask'] }, 'ask').mock;
+    return { world, log, expected, queries };
+  }
+  const outline = ({ index, bytes }: LogRecord) => [index, bytes.length, bytes[0], bytes.at(-1)];
+
+  test('asks the worker only a few times for a long range, and holds only a few pages of it', async (context) => {
+    const { world, log, expected, queries } = await writtenLong(context);
+    const reads = context.mock.method(world.dataBlobs, 'read').mock;
+    const found = [];
+    let takenBytes = 0;
+    let mostAheadBytes = 0;
+    for await (const record of log.read()) {
+      found.push(outline(record));
+      takenBytes += record.bytes.length;
+      const fetchedBytes = reads.calls.reduce((sum, call) => sum + call.arguments[2], 0);
+      mostAheadBytes = Math.max(mostAheadBytes, fetchedBytes - takenBytes);
+    }
+    assert.deepEqual(found, expected);
+    assert.ok(queries.callCount() <= 5, `${queries.callCount()} queries`);
+    assert.ok(mostAheadBytes > 4 * 2 ** 20 && mostAheadBytes < 12 * 2 ** 20, `${mostAheadBytes} bytes ahead`);
+  });
+
+  test('gets exactly the wanted records from any part of a long range', async (context) => {
+    const { log, expected } = await writtenLong(context);
+    for (const [from, limit] of [
+      [7, 60],
+      [90, 12],
+      [101, 50],
+      [190, 100],
+    ] as const) {
+      const found = [];
+      for await (const record of log.read({ from, limit })) found.push(outline(record));
+      assert.deepEqual(found, expected.slice(from - 1, from - 1 + limit));
+    }
+  });
+
+  test('notices a trim within a few pages after a pause, although its read tokens cover more', async (context) => {
+    const { world, log } = await writtenLong(context);
+    let last = 0;
+    await assert.rejects(
+      async () => {
+        for await (const { index } of log.read()) {
+          last = index;
+          if (index !== 130) continue;
+          world.flusher.stop(); // The data blobs stay, so only the worker can tell.
+          await log.truncatePrefix(219);
+          world.now += 1000;
+        }
+      },
+      { code: 'RANGE_GONE' },
+    );
+    assert.ok(last < 175, `read up to ${last}`);
+  });
+
+  test('loses and repeats no record if a page that was fetched ahead fails', async (context) => {
+    const { world, log, expected } = await writtenLong(context);
+    let reads = 0;
+    world.dataBlobs.disturb = (call) => {
+      if (call === 'read' && ++reads === 60) throw new ScriptoriumError('FORBIDDEN', 'a fault');
+    };
+    const found = [];
+    for await (const record of log.read({ from: 102 })) found.push(outline(record));
+    assert.deepEqual(found, expected.slice(101));
+    assert.ok(reads > 60);
+  });
+
   test('gets no read token for only a part of an extent', async (context) => {
     const { world, log } = await written(context, 15_000);
     for (const from of [1, 2, 3, 4]) await readAll(log, { from, limit: 1 });
@@ -591,52 +671,10 @@ describe('a reader with read tokens', () => {
   });
 });
 
-describe('the request that makes the scribes write a data blob', () => {
-  const RECORD = Buffer.alloc(4096, 'record');
-
-  test('contains no records, whether it flushes, merges or compacts', async (context) => {
-    const world = new FlushedLogs(context, 512 * 1024);
-    for (let round = 0; round < 40; round++) {
-      await Promise.all(NAMES.map((name) => world.logs.log(name).append(RECORD)));
-      await world.pass(1300);
-    }
-    for (const name of NAMES.slice(1)) await world.logs.log(name).truncatePrefix(39);
-    await world.pass(3000);
-    assert.ok(world.dataBlobs.bytes <= 1.5 * world.catalog.storedBytes);
-    assert.ok(world.dataBlobs.sentBytes < 160 * 100, `${world.dataBlobs.sentBytes} bytes for 160 records`);
-    assert.equal((await readAll(world.logs.log('a'))).length, 40);
-  });
-
-  for (const [loss, lose] of Object.entries({
-    'the scribes have dropped the log': (world: FlushedLogs) => world.dataBlobs.log.clear(),
-    'one scribe is full and the others have dropped the log': (world: FlushedLogs) => {
-      world.dataBlobs.assemble = () => Promise.reject(new ScriptoriumError('NO_SPACE', 'a: full; b: gone; c: gone'));
-    },
-    'the leader got them from a snapshot': (world: FlushedLogs) => world.failOver(),
-  }))
-    test(`falls back to sending the records if ${loss}`, async (context) => {
-      const world = new FlushedLogs(context, 512 * 1024);
-      await world.logs.log('a').append(RECORD);
-      lose(world);
-      await world.logs.log('a').append(RECORD);
-      for (let step = 0; step < 60; step++) {
-        await world.pass(50);
-        assert.equal(world.flusher.error, null);
-      }
-      assert.deepEqual([world.catalog.tailBytes, world.dataBlobs.bytes], [0, 2 * (12 + RECORD.length)]);
-      assert.deepEqual(
-        (await readAll(world.logs.log('a'))).map(({ text }) => text),
-        [`${RECORD}`, `${RECORD}`],
-      );
-    });
-
-  for (const name of ['a', 'z'])
-    test(`fits a frame with a large record in log ${name} and 9 MB of tiny ones in m`, async (context) => {
-      const world = new FlushedLogs(context, 16 * 2 ** 20);
-      await world.logs.log(name).append(RECORD);
-      for (let count = 0; count < 10; count++)
-        await world.logs.log('m').appendBatch(Array(4500).fill(RECORD.subarray(0, 200)));
-      await world.pass(3000);
-      assert.deepEqual([world.catalog.tailBytes, world.flusher.error], [0, null]);
-    });
+test('a flush copes with a large record in one log and 9 MB of tiny ones in another', async (context) => {
+  const world = new FlushedLogs(context, 16 * 2 ** 20);
+  await world.logs.log('a').append(Buffer.alloc(4096));
+  for (let count = 0; count < 10; count++) await world.logs.log('m').appendBatch(Array(4500).fill(Buffer.alloc(200)));
+  await world.pass(3000);
+  assert.deepEqual([world.catalog.tailBytes, world.flusher.error], [0, null]);
 });

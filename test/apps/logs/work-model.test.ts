@@ -4,33 +4,37 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate as turn } from 'node:timers/promises';
+import type { ConsumerGroup } from '../../../src/apps/logs/client/consumer-group.ts';
 import type { Message } from '../../../src/apps/logs/client/message.ts';
+import type { NamedLog } from '../../../src/apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
-import { pause, systemClock } from '../../../src/base/clock.ts';
+import { MAX_SILENCES } from '../../../src/apps/logs/format/groups.ts';
+import { pause } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
-import { LocalLogs } from './local-logs.ts';
+import type { LocalLogs } from './local-logs.ts';
+import { simulate } from './simulated-time.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 3);
 const JOBS = 15;
 const ACK_MILLIS = 30_000;
-const LONGEST_RUN_MILLIS = 1000 * ACK_MILLIS;
 
 /** The levels of faults. Each level includes the faults of the levels before it. */
 const FAULTS = ['clean stops', 'jobs that kill', 'crashes and long outages'] as const;
 
 interface Job {
   kind: 'good' | 'throws' | 'kills';
-  /** The `deliveries` that handlers have got. */
+  /** The `deliveries` that handlers have got, except those that a stop has cut short. */
   seen: number[];
+  /** How often a handler has thrown by itself, in a process that lived on. */
+  failures: number;
   successes: number;
 }
 
 class Run {
-  readonly local = new LocalLogs();
-  readonly #log = this.local.logs.log('jobs');
-  readonly #group = this.#log.group('mail');
+  readonly local: LocalLogs;
+  readonly #log: NamedLog;
+  readonly #group: ConsumerGroup;
   readonly #random: Random;
   readonly #faults: (typeof FAULTS)[number];
   readonly #maxDeliveries: number;
@@ -38,12 +42,20 @@ class Run {
   #awayUntil = 0;
   #isDone = false;
 
-  constructor(seed: number, faults: (typeof FAULTS)[number]) {
+  constructor(local: LocalLogs, seed: number, faults: (typeof FAULTS)[number]) {
+    this.local = local;
+    this.#log = local.logs.log('jobs');
+    this.#group = this.#log.group('mail');
     this.#random = new Random(seed);
     this.#faults = faults;
     this.#maxDeliveries = 1 + (seed % 3);
     const kinds = ['good', 'good', 'good', 'throws', faults === 'clean stops' ? 'good' : 'kills'] as const;
-    this.#jobs = Array.from({ length: JOBS }, () => ({ kind: this.#random.pick(kinds), seen: [], successes: 0 }));
+    this.#jobs = Array.from({ length: JOBS }, () => ({
+      kind: this.#random.pick(kinds),
+      seen: [],
+      failures: 0,
+      successes: 0,
+    }));
   }
 
   get #isRough(): boolean {
@@ -55,7 +67,7 @@ class Run {
     const settings = { ackMillis: ACK_MILLIS, maxDeliveries: this.#maxDeliveries, deadLetter: 'failed' };
     await this.#log.group('mail', { ...settings, maxPending: this.#random.pick([3, 100]) }).create();
     for (let dead = await this.#workOff(); dead.length > 0; dead = await this.#workOff()) {
-      for (const job of dead) Object.assign(job, { kind: 'good', seen: [] });
+      for (const job of dead) Object.assign(job, { kind: 'good', seen: [], failures: 0 });
       assert.equal((await this.#group.retryDeadLetters()).count, dead.length);
     }
   }
@@ -74,13 +86,14 @@ class Run {
   }
 
   #checkJob(job: Job, letters: number): void {
-    const { kind, seen, successes } = job;
+    const { kind, seen, failures, successes } = job;
     const demand = (holds: boolean, what: string) => assert.ok(holds, `${what}: ${JSON.stringify(job)}`);
     demand(letters === 1 || (letters === 0 && successes > 0), 'lost, or a dead letter twice');
     demand(new Set(seen).size === seen.length, 'a delivery was handled twice');
-    demand(Math.max(...seen) <= Math.max(2, this.#maxDeliveries), 'a delivery too many');
+    demand(Math.max(...seen) <= (MAX_SILENCES + 1) * this.#maxDeliveries, 'a delivery too many');
     if (this.#isRough) return;
     demand(seen.length > 0 && (kind !== 'good' || letters === 0), 'a dead letter without a fault of its own');
+    demand(kind !== 'throws' || failures >= this.#maxDeliveries, 'a dead letter before its last attempt');
     if (this.#faults !== 'clean stops') return;
     const count = kind === 'good' ? 1 : this.#maxDeliveries;
     demand(seen.length === count && seen.at(-1) === count, 'the count is not that of the handlers');
@@ -119,15 +132,18 @@ class Run {
       read: (query, options) => remote(() => service.read(query, options)),
       propose: (command, options) => remote(() => service.propose(command, options)),
     });
-    const handle = async ({ index, deliveries, bytes }: Message): Promise<void> => {
+    const handle = async ({ index, deliveries, bytes, signal }: Message): Promise<void> => {
       if (isDead) return;
       const job = this.#jobs[index - 1]!;
       assert.equal(`${Buffer.from(bytes)}`, `job ${index}`);
       assert.ok(++running <= concurrency);
-      job.seen.push(deliveries);
       if (random.chance(0.7)) await pause(random.integer(0, random.chance(0.1) ? 2 * ACK_MILLIS : 2000));
       running--;
       isDead ||= job.kind === 'kills';
+      const givesUp = !isDead && signal.aborted && (job.kind === 'throws' || random.chance(0.5));
+      if (!givesUp || signal.reason.code === 'FENCED') job.seen.push(deliveries);
+      if (givesUp) throw signal.reason;
+      if (job.kind === 'throws' && !isDead) job.failures++;
       if (job.kind === 'throws') throw new Error('the job has failed');
       if (!isDead) job.successes++;
     };
@@ -136,42 +152,10 @@ class Run {
   }
 }
 
-/** Performs a run in simulated time: whenever the event loop is idle, the clock jumps to the next timer. */
-async function simulate(create: () => Run): Promise<void> {
-  const real = { ...systemClock };
-  const timers = new Set<{ at: number; callback: () => void }>();
-  let now = 1000;
-  let hasEnded = false;
-  systemClock.now = () => now;
-  systemClock.setTimer = (millis, callback) => {
-    const timer = { at: now + Math.ceil(millis), callback };
-    timers.add(timer);
-    return () => timers.delete(timer);
-  };
-  try {
-    const run = create();
-    const ended = run.run().finally(() => {
-      hasEnded = true;
-    });
-    ended.catch(() => {});
-    for (await turn(); !hasEnded; await turn()) {
-      const [next] = [...timers].sort((one, other) => one.at - other.at);
-      assert.ok(next !== undefined && now < LONGEST_RUN_MILLIS, 'the group is stuck');
-      timers.delete(next);
-      now = next.at;
-      run.local.now = next.at;
-      next.callback();
-    }
-    await ended;
-  } finally {
-    Object.assign(systemClock, real);
-  }
-}
-
 for (const faults of FAULTS)
   test(`work loses no job and counts deliveries correctly despite ${faults}`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++)
-      await simulate(() => new Run(seed, faults)).catch((cause) => {
+      await simulate((local) => new Run(local, seed, faults).run()).catch((cause) => {
         throw new Error(`seed ${seed}: ${cause}`, { cause });
       });
   });

@@ -186,8 +186,9 @@ test('a job that throws is retried after doubling pauses until it becomes a dead
 });
 
 for (const [maxDeliveries, letter] of [
-  [1, '3×2'],
-  [3, '3×3'],
+  [1, '3×4'],
+  [3, '3×4'],
+  [5, '3×5'],
 ] as const)
   test(`only the job that kills its consumer becomes a dead letter (maxDeliveries ${maxDeliveries})`, async () => {
     const { local, log, group, connect } = await withJobs(4, { maxDeliveries });
@@ -216,7 +217,9 @@ for (const [maxDeliveries, letter] of [
 
 test('work handles a suspect record alone, with no other handler running', async () => {
   const { local, group } = await withJobs(4, { maxDeliveries: 3 });
-  await (await group.receive({ max: 2 }))[0]?.release();
+  await group.receive({ max: 2 });
+  local.now += ACK_MILLIS;
+  await group.receive({ max: 2 });
   local.now += ACK_MILLIS;
   const steps: number[] = [];
   await workOff(group, async ({ index }) => {
@@ -227,12 +230,29 @@ test('work handles a suspect record alone, with no other handler running', async
   assert.deepEqual(steps, [1, -1, 2, -2, 3, 4, -3, -4]);
 });
 
-test('a record becomes a dead letter if its consumer falls silent during the last of two deliveries', async () => {
+test('a silence counts only once the record has fallen silent alone', async () => {
   const { local, group } = await withJobs(2, { maxDeliveries: 2 });
   for (const message of await group.receive({ max: 2 })) await message.release();
+  for (const expected of ['1×2 2×2', '1×3 2×3']) {
+    assert.equal((await group.receive({ max: 2 })).map(shown).join(' '), expected);
+    local.now += ACK_MILLIS;
+  }
+  assert.deepEqual((await group.receive({ max: 2 })).map(shown), ['1×4']);
+  await (await group.receive({ max: 2 }))[0]?.ack();
+  local.now += ACK_MILLIS;
+  assert.deepEqual([await group.receive(), await lettersOf(group)], [[], '1×4']);
+});
+
+test('deliveries that a neighbour may have ended leave a record all its attempts', async () => {
+  const { local, group } = await withJobs(2, { maxDeliveries: 2 });
   await group.receive({ max: 2 });
   local.now += ACK_MILLIS;
-  assert.deepEqual([(await group.receive()).map(shown), await lettersOf(group)], [[], '1×2 2×2']);
+  for (const expected of ['1×2 2×2', '1×3 2×3', '']) {
+    const messages = await group.receive({ max: 2 });
+    assert.equal(messages.map(shown).join(' '), expected);
+    await Promise.all(messages.map((message) => message.release()));
+  }
+  assert.equal(await lettersOf(group), '1×3 2×3');
 });
 
 test('a stop during an election undoes the delivery count of a record that no handler got', async () => {

@@ -205,12 +205,13 @@ test('appends of a producer that arrive out of order are stored in order', async
 test('a stream forgets only a producer that was silent for an hour', () => {
   const producers = new Producers();
   const first = (id: string) => ({ id, epoch: 0, sequence: 0 });
-  for (let count = 0; count < 10_000; count++) producers.accept(first(`${count}`), count);
-  assert.equal(producers.check(first('new'), 3_599_999)?.[0], STREAM_STATUS.tooManyProducers);
-  assert.equal(producers.check(first('new'), 3_600_000), null);
-  producers.accept(first('new'), 3_600_000);
-  assert.equal(producers.check(first('1'), 3_600_000)?.[0], STREAM_STATUS.duplicate);
-  assert.equal(producers.check({ ...first('0'), sequence: 1 }, 3_600_000)?.[0], STREAM_STATUS.gap);
+  const limit = 10_000;
+  for (let count = 0; count < limit; count++) producers.accept(first(`${count}`), count, limit);
+  assert.equal(producers.check(first('new'), 3_599_999, limit)?.[0], STREAM_STATUS.tooManyProducers);
+  assert.equal(producers.check(first('new'), 3_600_000, limit), null);
+  producers.accept(first('new'), 3_600_000, limit);
+  assert.equal(producers.check(first('1'), 3_600_000, limit)?.[0], STREAM_STATUS.duplicate);
+  assert.equal(producers.check({ ...first('0'), sequence: 1 }, 3_600_000, limit)?.[0], STREAM_STATUS.gap);
 });
 
 test('batches of the official producer that exceed a command are stored whole', async (context) => {

@@ -145,10 +145,10 @@ test('the seed determines the steps of checkMachine', async () => {
   assert.notDeepEqual(one, other);
 });
 
-test('checkMachine fails if every call of a command is refused', async () => {
-  const refused = await failureOf(typed({}), { commands: { open: [] }, runs: 1 });
+test('checkMachine fails if no command takes effect, even if that is allowed', async () => {
+  const refused = await failureOf(typed({}), { commands: { open: [] }, allowUntested: ['commands.act'], runs: 1 });
   assert.equal(refused.kind, 'untested');
-  assert.match(refused.message, /all inputs were refused.*commands\.act\(\) is refused with SHUT/s);
+  assert.match(refused.message, /no command took effect.*commands\.act\(\) is refused with SHUT/s);
 });
 
 test('checkMachine fails if it has no valid input for a command', async () => {
@@ -158,5 +158,28 @@ test('checkMachine fails if it has no valid input for a command', async () => {
   );
   await assert.rejects(checkMachine(moduleOf(picky)), /commands\.act: its schema offers no JSON Schema/);
   const invalid = await failureOf(picky, { commands: { act: fc.nat() }, runs: 1 });
-  assert.match(invalid.message, /no input has reached the handler of commands\.act/);
+  assert.match(invalid.message, /commands\.act returned no result in \d+ calls: invalid input/);
+});
+
+test('checkMachine fails if one command is refused in every call, and names its refusals', async () => {
+  const { kind, message } = await failureOf(typed({ body: "throw new Refusal('NO_HOLD');" }), { runs: 3 });
+  assert.equal(kind, 'untested');
+  assert.match(
+    message,
+    /commands\.act returned no result in \d+ calls: refused with SHUT \(\d+\), refused with NO_HOLD/,
+  );
+  assert.match(message, /\{ commands: \{ act: \[input, …\] \} \}.*\{ allowUntested: \['commands\.act'\] \}/s);
+  assert.doesNotMatch(message, /commands\.open|queries\.peek/);
+});
+
+test('checkMachine fails if a command always throws, or a query is always refused', async () => {
+  const { message } = await failureOf(typed({ body: 'null.x;', peek: "throw new Refusal('GONE');" }), { runs: 1 });
+  assert.match(message, /commands\.act returned no result .* an error .*queries\.peek returned no result .* GONE/s);
+});
+
+test('checkMachine passes with an untested command that is allowed, and reports it', async () => {
+  const module = moduleOf(typed({ body: "throw new Refusal('NO_HOLD');" }));
+  const { untested } = await checkMachine(module, { allowUntested: ['commands.act', 'queries.peek'], runs: 1 });
+  assert.deepEqual(untested, ['commands.act']);
+  await assert.rejects(checkMachine(module, { allowUntested: ['commands.akt'] }), /calls no commands\.akt/);
 });

@@ -1,4 +1,4 @@
-/** Tests examples/ledger: its rules on a test cluster, and its server as a real process. */
+/** Tests examples/ledger: its rules in this process, and its server as a real process. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { on, once } from 'node:events';
@@ -12,7 +12,7 @@ import ledger from '../../../examples/ledger/ledger.ts';
 import { Client } from '../../../src/index.ts';
 import { machineClient } from '../../../src/machine.ts';
 import { reservePortBlock } from '../../../src/net/free-ports.ts';
-import { testCluster } from '../../../src/testing.ts';
+import { testMachine } from '../../../src/testing.ts';
 import { firstLine } from '../../cli/program.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -26,15 +26,15 @@ test('the ledger example contains no type cast', () => {
 });
 
 test('the ledger example', async (context) => {
-  await using cluster = await testCluster(ledger);
-  const { commands, queries, logs } = cluster.client;
+  await using tested = testMachine(ledger);
+  const { commands, queries, logs, clock } = tested;
   await context.test('expires a hold unless it is captured', async () => {
     await commands.deposit({ account: 'ada', cents: 100 });
     await commands.hold({ id: 'a', account: 'ada', cents: 60 });
     await commands.hold({ id: 'b', account: 'ada', cents: 30 });
     await assert.rejects(commands.hold({ id: 'c', account: 'ada', cents: 11 }), { code: 'NO_FUNDS' });
     await commands.capture('b');
-    await cluster.clock.advance(15 * 60_000);
+    await clock.advance(15 * 60_000);
     await assert.rejects(commands.capture('a'), { code: 'NO_HOLD' });
     assert.deepEqual(await queries.funds('ada'), { balance: 70, held: 0 });
   });
@@ -50,7 +50,7 @@ test('the ledger example', async (context) => {
     await first!.release({ delayMillis: 3_600_000 });
     const waiting = mail.receive({ waitMillis: 5000 });
     await commands.deposit({ account: 'bob', cents: 1 }); // meanwhile, the consumer begins to wait
-    await cluster.clock.advance(3_600_000);
+    await clock.advance(3_600_000);
     assert.equal((await waiting)[0]?.deliveries, 2, 'the clock wakes a consumer');
   });
 });

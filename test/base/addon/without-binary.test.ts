@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { addon, plainCrc32c } from '../../../src/base/addon/addon.ts';
+import { addon } from '../../../src/base/addon/addon.ts';
+import { plainCrc32c } from '../../../src/base/addon/portable.ts';
 
 test('the JavaScript CRC32C gives the same checksums as the native one', () => {
   assert.equal(plainCrc32c(Buffer.from('123456789')), 0xe3069283);

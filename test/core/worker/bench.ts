@@ -70,17 +70,24 @@ export const fetchOf = (term: number, source: string, upTo: EntryId): Fetch => (
   upTo,
 });
 
+/** The leader `v1` in term 1, as a scribe shows it in the answer to a probe. */
+export const SHOWN_LEADER = {
+  identity: { workerId: 'v', incarnation: 'v1', address: 'v:1' },
+  term: 1,
+  silentMillis: 1,
+};
+
 /** A worker with links to three scribes and another worker, and its own clock. */
 export class Bench {
   now = 0;
   readonly core: WorkerCore;
   readonly #leaseMillis: number;
 
-  constructor(leaseMillis = 0, options: Partial<WorkerOptions> = {}) {
+  constructor(leaseMillis = 0, options: Partial<WorkerOptions> = {}, members = configuration) {
     this.#leaseMillis = leaseMillis;
     this.core = new WorkerCore({
       identity: { workerId: 'w', incarnation: 'w1', address: 'w:1' },
-      configuration: { id: at(1, 1), configuration },
+      configuration: { id: at(1, 1), configuration: members },
       options: {
         ...WORKER_OPTIONS,
         leaseMillis,

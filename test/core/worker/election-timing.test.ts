@@ -8,7 +8,7 @@ import type { WorkerEffects } from '../../../src/core/effects.ts';
 import type { PeerKey } from '../../../src/core/messages.ts';
 import type { EntryId } from '../../../src/core/types.ts';
 import { lagShare } from '../../../src/core/worker/election-timing.ts';
-import { at, Bench, batch, sent } from './bench.ts';
+import { at, Bench, batch, configuration, SHOWN_LEADER, sent } from './bench.ts';
 
 /** The length of a turn, given the bench's election timeout of 150 ms. */
 const TURN_MILLIS = 15;
@@ -31,13 +31,13 @@ class Orphan extends Bench {
   }
 
   tell(name: string, turn: number, tail = at(2, 1), term = tail.term): WorkerEffects {
-    return this.receive(`scribe:${name}`, { kind: 'leaderGone', turn, answer: this.probeAnswer(0, tail, term) });
+    const answer = { ...this.probeAnswer(0, tail, term), leader: SHOWN_LEADER };
+    return this.receive(`scribe:${name}`, { kind: 'leaderGone', turn, answer });
   }
 
   /** A majority answers its probe that v1 lives. */
   hearAlive(round: number): WorkerEffects[] {
-    const leader = { identity: { workerId: 'v', incarnation: 'v1', address: 'v:1' }, term: 1, silentMillis: 1 };
-    const answer = { ...this.probeAnswer(round, at(2, 1)), leader, leaderLive: true };
+    const answer = { ...this.probeAnswer(round, at(2, 1)), leader: SHOWN_LEADER, leaderLive: true };
     return [this.receive('scribe:a', answer), this.receive('scribe:b', answer)];
   }
 
@@ -154,7 +154,7 @@ describe('a worker whose leader is gone', () => {
     const worker = Orphan.told(1);
     const scribes = ['x', 'y', 'z'].map((name) => ({ scribeId: name, storageUuid: name, address: `${name}:1` }));
     const newer = { id: at(3, 1), configuration: { scribes } };
-    const answer = { ...worker.probeAnswer(0, at(3, 1)), configuration: newer };
+    const answer = { ...worker.probeAnswer(0, at(3, 1)), configuration: newer, leader: SHOWN_LEADER };
     worker.receive('scribe:c', { kind: 'leaderGone', turn: 1, answer });
     const effects = worker.tickAt(worker.core.wakeAt);
     assert.deepEqual(asked(effects), []);
@@ -183,5 +183,48 @@ describe('a worker whose leader is gone', () => {
     refuse('a', 2);
     assert.equal(sent(refuse('b', 2), 'probe').length, ALL.length);
     assert.equal(worker.core.role, 'candidate');
+  });
+});
+
+describe('a worker that has just started', () => {
+  /** Returns a worker whose first election has ended, because restarted scribes have refused to vote (R10). */
+  function refused(): Bench {
+    const worker = new Bench();
+    worker.now = worker.core.wakeAt;
+    const round = sent(worker.core.step({ kind: 'tick' }, worker.now), 'probe')[0]?.round ?? 0;
+    for (const from of ALL) worker.receive(from, { ...worker.probeAnswer(round, at(2, 1)), leaderLive: true });
+    assert.equal(worker.core.role, 'learner');
+    return worker;
+  }
+
+  /** A majority of restarted scribes reports that it has no leader and may vote now. */
+  function tellFree(worker: Bench, turn: number): WorkerEffects {
+    const report = { kind: 'leaderGone', turn, answer: worker.probeAnswer(0, at(2, 1)) } as const;
+    worker.receive('scribe:a', report);
+    return worker.receive('scribe:b', report);
+  }
+
+  test('waits a random time before its first election, unless there is only one voter', () => {
+    assert.equal(new Bench().core.wakeAt, HEARTBEAT_MILLIS / 2);
+    assert.equal(new Bench(0, {}, { scribes: configuration.scribes.slice(0, 1) }).core.wakeAt, 0);
+  });
+
+  test('R10 R31: probes all scribes as soon as a majority of restarted scribes may vote', () => {
+    const effects = tellFree(refused(), 0);
+    assert.equal(sent(effects, 'probe').length, ALL.length);
+    assert.deepEqual(sent(effects, 'read'), []);
+  });
+
+  test('R9 R10: waits for its turn after a restart of the scribes, but not for its lag', () => {
+    const worker = refused();
+    assert.deepEqual(tellFree(worker, 1).sends, []);
+    assert.equal(worker.core.wakeAt, worker.now + TURN_MILLIS);
+  });
+
+  test('R7: ignores the reports of restarted scribes once it knows a leader', () => {
+    const worker = new Orphan();
+    const { wakeAt } = worker.core;
+    assert.deepEqual(tellFree(worker, 0).sends, []);
+    assert.equal(worker.core.wakeAt, wakeAt);
   });
 });

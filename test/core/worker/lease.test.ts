@@ -71,6 +71,23 @@ describe('a scribe that promises a lease', () => {
     assert.equal(vote(scribe(0, 1000), 1000), 'granted');
   });
 
+  test('R9 R10: tells the workers when it may vote after a start, unless it has met a leader', () => {
+    const alone = scribe(0, 0, LEASE);
+    assert.equal(alone.wakeAt, LEASE);
+    assert.deepEqual(alone.step({ kind: 'tick' }, LEASE - 1).sends, []);
+    const notices = alone.step({ kind: 'tick' }, LEASE).sends.map(({ message }) => message);
+    assert.deepEqual(
+      notices.map((notice) => notice.kind === 'leaderGone' && [notice.turn, notice.answer.leaderLive]),
+      [
+        [0, false],
+        [1, false],
+      ],
+    );
+    const led = scribe(0, 0, LEASE);
+    hear(led, LEASE - 1);
+    assert.deepEqual(led.step({ kind: 'tick' }, LEASE).sends, []);
+  });
+
   test('R22: grants a transfer vote only if the leader of the promise, or a later one, asked for it', () => {
     for (const [askedIn, reason] of [
       [0, 'leader-live'],

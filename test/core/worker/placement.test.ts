@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { LeaderZone, type Successor } from '../../../src/core/worker/leader-zone.ts';
+import { LeaderPlacement, type Placed, type Successor } from '../../../src/core/worker/leader-placement.ts';
 import type { Observation } from '../../../src/core/worker/observation.ts';
 import { Reconciler } from '../../../src/core/worker/reconciler.ts';
 
@@ -105,9 +105,9 @@ describe('the replacement of a dead scribe', () => {
 });
 
 describe('a leader outside its zone', () => {
-  const fit: Successor = { incarnation: 'w2', zone: 'x', leaderZone: 'x', isFit: true };
+  const fit: Successor = { incarnation: 'w2', address: 'w2:1', zone: 'x', leaderZone: 'x', isFit: true };
   function transfers(followersAt: (second: number) => readonly Successor[]): string {
-    const preference = new LeaderZone({ zone: 'y', leaderZone: 'x' });
+    const preference = new LeaderPlacement({ address: 'w1:1', zone: 'y', leaderZone: 'x' });
     return Array.from({ length: 100 }, (_, second) => {
       const chosen = preference.observe(followersAt(second), second * 1000);
       return chosen === null ? [] : `${chosen} at ${second}`;
@@ -148,6 +148,77 @@ describe('a leader outside its zone', () => {
     assert.equal(
       transfers(() => [{ ...fit, leaderZone: 'y' }]),
       '',
+    );
+  });
+});
+
+describe('R37: the leaders of six shards', () => {
+  /**
+   * Runs the shards, which all begin at worker `a`. `runningAt` gives the workers of each second, as letters. Returns
+   * the leader of each shard at the end, and the number of transfers.
+   */
+  function spread(seconds: number, runningAt: (second: number) => string, placedAs = (_: string): Placed => ({})) {
+    let transfers = 0;
+    const leaders = [1, 2, 3, 4, 5, 6].map((shard) => {
+      const placements = new Map<string, LeaderPlacement>();
+      let leader = 'a';
+      for (let second = 0; second < seconds; second++) {
+        const running = [...runningAt(second)];
+        for (const name of placements.keys()) if (!running.includes(name)) placements.delete(name);
+        if (!running.includes(leader)) leader = running[0]!;
+        const placement =
+          placements.get(leader) ?? new LeaderPlacement({ address: leader, ...placedAs(leader) }, shard);
+        placements.set(leader, placement);
+        const others = running.filter((name) => name !== leader);
+        const followers = others.map((name) => ({ incarnation: name, address: name, isFit: true, ...placedAs(name) }));
+        const chosen = placement.observe(followers, second * 1000);
+        if (chosen === null) continue;
+        placement.forgetWorkers();
+        leader = chosen;
+        transfers++;
+      }
+      return leader;
+    });
+    return `${leaders.join('')} after ${transfers} transfers`;
+  }
+
+  test('spread over the workers in turn, and then stay', () => {
+    assert.equal(
+      spread(4000, () => 'cab'),
+      'bcabca after 4 transfers',
+    );
+  });
+
+  test('return to a worker after its restart, and the leaders on other workers stay meanwhile', () => {
+    const runningAt = (second: number) => (second >= 100 && second < 130 ? 'ab' : 'abc');
+    assert.equal(spread(129, runningAt), 'baabba after 5 transfers');
+    assert.equal(spread(300, runningAt), 'bcabca after 7 transfers');
+  });
+
+  test('spread over the other workers if one stays away', () => {
+    assert.match(
+      spread(300, (second) => (second < 100 ? 'abc' : 'ab')),
+      /^bababa /,
+    );
+  });
+
+  test('spread within the preferred zone, or over all workers if none is there', () => {
+    const placedAs = (name: string) => ({ zone: 'bc'.includes(name) ? 'x' : 'y', leaderZone: 'x' });
+    assert.equal(
+      spread(300, () => 'abcd', placedAs),
+      'cbcbcb after 6 transfers',
+    );
+    assert.equal(
+      spread(300, () => 'ad', placedAs),
+      'dadada after 3 transfers',
+    );
+  });
+
+  test('do not go back and forth between workers that prefer different zones', () => {
+    const placedAs = (name: string) => ({ zone: name, leaderZone: name === 'c' ? 'a' : name });
+    assert.equal(
+      spread(4000, () => 'abc', placedAs),
+      'aaaaaa after 0 transfers',
     );
   });
 });

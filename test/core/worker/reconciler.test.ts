@@ -120,6 +120,7 @@ const LOST_DISK: Fleet = { voters: 'abc', lists: all('Abc', 'abc'), newcomers: '
 const REPLACED_HOST: Fleet = { voters: 'abc', lists: all('bcd'), delisted: 'a', newcomers: 'd' };
 const STOPPED: Fleet = { voters: 'abc', lists: all('ab'), delisted: 'c' };
 const STILL_RUNNING: Fleet = { ...STOPPED, lists: { ...all('ab'), c: 'abc' } };
+const SHARD_LAGS = { laggingShards: [{ label: 'billing', voters: [...'abcx'], hasLeader: false }] };
 
 describe('a newcomer', () => {
   table({
@@ -410,5 +411,20 @@ describe('the verdict on a removed scribe', () => {
     assert.equal(verdictIn({ ...REMOVED, unhealthy: 'ab' }).isDispensable, false);
     assert.equal(verdictIn({ ...REMOVED, other: { isCommitted: false } }).isDispensable, false);
     assert.equal(verdictIn(REMOVED, 'c').isDispensable, false, 'c is a member');
+  });
+
+  test('R36: does not let it drop its data while a shard lags', () => {
+    const { isDispensable, shardLag } = verdictIn({ ...REMOVED, other: SHARD_LAGS });
+    assert.equal(isDispensable, false);
+    assert.match(shardLag!, /the shard billing has not followed/);
+  });
+});
+
+describe('R36: while a shard lags, the leader', () => {
+  table({
+    'keeps a running voter': [{ ...STILL_RUNNING, other: SHARD_LAGS }, /it stays: the shard billing has not followed/],
+    'removes a voter whose disk is full': [{ ...STILL_RUNNING, full: 'c', other: SHARD_LAGS }, 'remove c at 3'],
+    'removes a stopped voter': [{ ...STOPPED, other: SHARD_LAGS }, 'remove c at 3'],
+    'replaces a lost disk': [{ ...LOST_DISK, other: SHARD_LAGS }, 'replace a A at 0'],
   });
 });

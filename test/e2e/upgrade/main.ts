@@ -16,7 +16,7 @@ import { Cluster, type ClusterOptions, initFlagsOf } from '../../../src/tools/cl
 import { type Finished, mustRun, runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { PROTOCOL_MAX } from '../../../src/wire/protocols.ts';
+import { SINCE } from '../../../src/wire/protocols.ts';
 import { type Caller, counter, type Library, Load, namedLogs, type Workload } from './loads.ts';
 
 interface Version {
@@ -91,7 +91,7 @@ class Rolling {
   async bothLead(old: string, young: string): Promise<void> {
     const { previous, current } = this.#stage;
     await this.lead(old, previous, { id: young, version: current });
-    await this.archiveIsRefused(new RegExp(`needs protocol ${PROTOCOL_MAX}`));
+    await this.archiveIsRefused(new RegExp(`needs protocol ${SINCE.changes.archive}`));
     await this.restart(young, current);
     await this.lead(young, current, { id: old, version: previous });
     await this.restart(old, previous);
@@ -214,7 +214,10 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
     await change(current, 'a', 'b', 'c', 'w1', 'w2');
     await rolling.setArchive();
     await load.more();
-    assert.match((await rolling.run(current, 'status')).stdout, /a downgrade to an older one is not possible/);
+    assert.match(
+      (await rolling.run(current, 'status')).stdout,
+      /a downgrade to protocol 19 is possible|a downgrade to a build without chunks is not/,
+    );
     say('upgraded again, and the archive is on');
     await latecomers(cluster, rolling, previous, current);
     say('latecomers were refused');

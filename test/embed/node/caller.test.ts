@@ -3,38 +3,51 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
-import { silentLogger } from '../../../src/base/log.ts';
 import { Callee } from '../../../src/embed/callee.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
 import { decodeError, encodeError } from '../../../src/embed/channel/errors.ts';
-import { type Frame, type Item, readFrame } from '../../../src/embed/channel/frames.ts';
-import { Calls } from '../../../src/node/client/calls.ts';
+import { createChannelMemory, FrameReader, type Item, isFrame } from '../../../src/embed/channel/frames.ts';
+import { Calls, type Recipient } from '../../../src/node/client/calls.ts';
 import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
 import { block, deferred } from './rig.ts';
 
-function open(context: TestContext) {
+/** `commandBytes` is the size of the shared memory for commands. */
+function open(context: TestContext, commandBytes?: number) {
   const { port1, port2 } = new MessageChannel();
-  const caller = new Caller(port1);
+  const memory = createChannelMemory(commandBytes);
+  const caller = new Caller(memory.commands).connect(port1, memory);
   context.after(() => caller.abandon());
   const sent = async (): Promise<unknown[]> => {
     await setImmediate();
-    const messages = [];
-    for (let next = receiveMessageOnPort(port2); next; next = receiveMessageOnPort(port2)) messages.push(next.message);
-    return messages;
+    return messagesIn(port2);
   };
-  return { caller, sent };
+  const reader = new FrameReader(memory, 'calls');
+  const itemsIn = (frame: unknown): Item[] => {
+    const items: Item[] = [];
+    if (isFrame(frame)) reader.read(frame, (item) => items.push(item));
+    return items;
+  };
+  /** Proposes one command, and returns the call as the node's thread sees it. */
+  const write = async (command: Buffer, options = {}): Promise<Item> => {
+    caller.proposer.propose(command, options).catch(() => {});
+    return (await sent()).flatMap(itemsIn)[0]!;
+  };
+  const refuse = ({ id }: Item): void => caller.receive({ kind: 'error', id, error: encodeError('refused') });
+  return { caller, port: port2, memory, sent, itemsIn, write, refuse };
 }
 
-function itemsIn(frame: unknown): Item[] {
-  const items: Item[] = [];
-  readFrame(frame as Frame, (item) => items.push(item));
-  return items;
+function messagesIn(port: MessagePort): unknown[] {
+  const messages = [];
+  for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port)) messages.push(next.message);
+  return messages;
 }
+
+const commandOf = ({ bytes }: Item): Buffer => Buffer.from(bytes.subarray(4));
 
 test('an aborted call is left out of an unsent frame, or followed by an abort message if sent', async (context) => {
-  const { caller, sent } = open(context);
+  const { caller, sent, itemsIn } = open(context);
   const early = new AbortController();
   const late = new AbortController();
   const ends = [
@@ -56,8 +69,18 @@ test('an aborted call is left out of an unsent frame, or followed by an abort me
   await Promise.all(ends);
 });
 
+test('the first write of a tick leaves at once, and the later calls share one frame', async (context) => {
+  const { caller, port, sent, itemsIn } = open(context);
+  const lastBytesIn = (frames: unknown[]) => frames.map((frame) => itemsIn(frame).map(({ bytes }) => bytes.at(-1)));
+  for (const tick of [10, 20]) {
+    for (const call of [1, 2, 3]) caller.proposer.proposeBatch([Buffer.of(tick + call)]).catch(() => {});
+    assert.deepEqual(lastBytesIn(messagesIn(port)), [[tick + 1]]);
+    assert.deepEqual(lastBytesIn(await sent()), [[tick + 2, tick + 3]]);
+  }
+});
+
 test('the caller sends a hung thread a bounded number of bytes, and holds back later calls', async (context) => {
-  const { caller, sent } = open(context);
+  const { caller, sent, itemsIn } = open(context);
   const write = (_: unknown, at: number) =>
     caller.proposer
       .propose(Buffer.alloc(2 ** 20, at), { deadlineMillis: at === 32 ? 60_000 : 1 })
@@ -89,34 +112,78 @@ test('stuck writes and stuck queries block neither each other nor a probe', asyn
   }
 });
 
-test("a large frame's memory is reused only after its last write ends, and its query stays intact", async (context) => {
-  const { caller, sent } = open(context);
+test("the node's thread reads commands where they were gathered, and their memory is reused after the answer", async (context) => {
+  const { memory, write, refuse } = open(context);
+  const first = await write(Buffer.alloc(3000, 1));
+  assert.equal(first.bytes.buffer, memory.commands);
+  assert.deepEqual(commandOf(first), Buffer.alloc(3000, 1));
+  refuse(first);
+  await write(Buffer.alloc(3000, 2));
+  assert.deepEqual(commandOf(first), Buffer.alloc(3000, 2));
+});
+
+test("the commands of an aborted call stay intact until the node's thread has answered", async (context) => {
+  const { write } = open(context);
+  const controller = new AbortController();
+  const aborted = await write(Buffer.alloc(3000, 1), { signal: controller.signal });
+  controller.abort();
+  await write(Buffer.alloc(3000, 2));
+  assert.deepEqual(commandOf(aborted), Buffer.alloc(3000, 1));
+});
+
+test('commands travel in their frame while the shared memory is full, and in shared memory again afterwards', async (context) => {
+  const { memory, write, refuse } = open(context, 8192);
+  const calls: Item[] = [];
+  for (const fill of [1, 2, 3]) calls.push(await write(Buffer.alloc(3000, fill)));
+  assert.deepEqual(
+    calls.map((call) => [commandOf(call), call.bytes.buffer === memory.commands]),
+    [1, 2, 3].map((fill) => [Buffer.alloc(3000, fill), fill < 3]),
+  );
+  calls.forEach(refuse);
+  assert.equal(
+    (await write(Buffer.alloc(6000))).bytes.buffer,
+    memory.commands,
+    'blocks are cut anew for a larger call',
+  );
+});
+
+test('a call that is refused before it is sent gives its shared memory back', async (context) => {
+  const command = Buffer.alloc(3000);
+  const refusals: Record<string, (proposer: Caller['proposer']) => Promise<unknown>> = {
+    'an aborted signal': (proposer) => proposer.propose(command, { signal: AbortSignal.abort() }),
+    'a deadline of 0': (proposer) => proposer.proposeBatch([command], { deadlineMillis: 0 }),
+    'an unknown option': (proposer) => proposer.proposeBatch([command], { unknown: 1 } as never),
+    'malformed records': (proposer) => proposer.proposeEncoded(Buffer.alloc(3000, 255)),
+  };
+  for (const [name, propose] of Object.entries(refusals)) {
+    const { caller, memory, write } = open(context, 4096);
+    await assert.rejects(propose(caller.proposer), { outcome: 'not-executed' });
+    assert.equal((await write(command)).bytes.buffer, memory.commands, name);
+  }
+});
+
+test("the node's thread answers a write only when the worker no longer reads its commands", async (context) => {
+  const { caller, memory, sent } = open(context);
   const { port1, port2 } = new MessageChannel();
   const slow = deferred();
   const held: Buffer[] = [];
   const worker = {
-    async proposeFor({ section }: EncodedCommands) {
-      if (held.push(section) === 1) await slow.promise;
-      throw new Error('refused');
+    async proposeFor({ section }: EncodedCommands, _options: unknown, recipient: Recipient) {
+      held.push(section);
+      await slow.promise;
+      recipient.reject(new Error('refused'));
     },
     readFor: (queries: Buffer[]) => new Promise(() => held.push(...queries)),
   };
-  const callee = new Callee(port1, { worker, started: Promise.resolve() } as never, silentLogger, true);
-  const write = (bytes: Buffer) => void caller.proposer.proposeBatch([bytes]).catch(() => {});
-  for (const fill of [1, 2]) write(Buffer.alloc(30_000, fill));
+  const callee = new Callee(port1, memory, { worker, started: Promise.resolve() } as never, {}, true);
+  caller.proposer.proposeBatch([Buffer.alloc(30_000, 1)]).catch(() => {});
   caller.read(Buffer.of(3), {}).catch(() => {});
-  callee.receiveFrame((await sent())[0] as Frame);
+  for (const frame of (await sent()).filter(isFrame)) callee.receiveFrame(frame);
   await setImmediate();
-  assert.equal(held[0]!.at(-1), 1);
+  assert.deepEqual([held[0]!.at(-1), held[1], messagesIn(port2)], [1, Buffer.of(3), []]);
   slow.resolve();
   await setImmediate();
-  assert.deepEqual(held[2], Buffer.of(3));
-
-  const [, , spare] = Array.from({ length: 3 }, () => receiveMessageOnPort(port2)!.message);
-  caller.reuse(spare.memory);
-  write(Buffer.alloc(40_000, 4));
-  const ends = (await sent()).flatMap(itemsIn).map(({ bytes }) => bytes.at(-1));
-  assert.deepEqual([ends, spare.memory.byteLength], [[4], 0]);
+  assert.equal(messagesIn(port2).length, 1);
 });
 
 test('an answer that arrives while a handler blocks the event loop is read before its deadline is checked', async () => {

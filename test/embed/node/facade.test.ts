@@ -7,6 +7,7 @@ import { MessageChannel } from 'node:worker_threads';
 import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
+import { createChannelMemory } from '../../../src/embed/channel/frames.ts';
 import { EMPTY_VIEW } from '../../../src/embed/channel/view.ts';
 import { EmbeddedNode } from '../../../src/embed/node.ts';
 import { NodeThread } from '../../../src/embed/node-thread.ts';
@@ -15,7 +16,8 @@ import { deferred } from './rig.ts';
 const LONG_DRAIN = { drainMillis: 20_000 };
 
 function open(context: TestContext) {
-  const caller = new Caller(new MessageChannel().port1);
+  const memory = createChannelMemory();
+  const caller = new Caller(memory.commands).connect(new MessageChannel().port1, memory);
   context.after(() => caller.abandon());
   const events: unknown[] = [];
   const request: NodeThread['request'] = async (name, input, options) =>

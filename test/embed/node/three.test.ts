@@ -143,7 +143,7 @@ test('a cluster keeps its leader and serves while the event loop and the thread 
   }
   await roles();
   assert.deepEqual(leader.leader, before);
-  assert.ok(printed > 0 && printed < 3 * 50, `what waits is bounded: ${printed} lines`);
+  assert.ok(printed > 0 && printed < 50, `what waits is bounded: ${printed} lines`);
   writer.postMessage('stop');
   await once(writer, 'exit');
 });

@@ -7,7 +7,7 @@ import { LOOPBACK_ONLY } from '../../../src/net/security.ts';
 import type { CertifiedName } from '../../../src/net/tls/certified-name.ts';
 
 test('N14: the clients with the most unread bytes are disconnected until the total fits the limit', () => {
-  const limits = new ClientLimits(1024);
+  const limits = new ClientLimits(() => 1024);
   const ended: number[] = [];
   const enter = (mebibytes: number) => {
     const link = { certified: null, outboxBytes: mebibytes * 1024 * 1024, abort: () => void ended.push(mebibytes) };
@@ -24,7 +24,7 @@ test('N14: the clients with the most unread bytes are disconnected until the tot
 });
 
 test("N12: servers may exceed the limit on client links, but a client that uses a server's key may not", async () => {
-  const limits = new ClientLimits(8);
+  const limits = new ClientLimits(() => 8);
   const enter = (key: string, certified: CertifiedName | null = null): void =>
     limits.enter({ certified, outboxBytes: 0, abort: () => {} }, key, 8);
   const holder = (role: CertifiedName['role']) => ({ role, id: 'one' }) as CertifiedName;
@@ -36,7 +36,7 @@ test("N12: servers may exceed the limit on client links, but a client that uses 
 });
 
 test('N12: an admin is admitted when clients are refused, and evicts the oldest admin beyond the reserve', () => {
-  const limits = new ClientLimits(32);
+  const limits = new ClientLimits(() => 32);
   const ended: string[] = [];
   const enter = (role: CertifiedName['role'], id: string): void => {
     const link = { certified: { role, id } as CertifiedName, outboxBytes: 0, abort: () => void ended.push(id) };

@@ -61,6 +61,22 @@ const read = async (scribes: readonly ReturnType<typeof scribe>[]): Promise<Buff
   await collect(blocksOf(scribes, ID, await describeObject(scribes, ID)));
 
 describe('writing an object', () => {
+  test("gives a piece's memory back only when the slowest scribe has got the piece", async () => {
+    let resume!: () => void;
+    const resumed = new Promise<undefined>((resolve) => (resume = () => resolve(undefined)));
+    const slow = scribe((call) => ('block' in call ? resumed.then(() => healthy(call)) : undefined));
+    const pieces = [...PIECES].slice(0, 4);
+    const given: Uint8Array[] = [];
+    let allGiven!: () => void;
+    const ended = new Promise<void>((resolve) => (allGiven = resolve));
+    const sent = (piece: Uint8Array): void => void (given.push(piece) === pieces.length && allGiven());
+    await writeBlob([slow, scribe(), scribe()], 2, { kind: 'bundle' }, pieces, () => DESCRIPTOR, undefined, sent);
+    assert.equal(given.length, 0);
+    resume();
+    await ended;
+    assert.ok(given.every((piece, position) => piece === pieces[position]));
+  });
+
   for (const [name, fault] of Object.entries({ stalled, full: refusing('NO_SPACE') }))
     test(`succeeds without a ${name} scribe`, async () => {
       const [sick, ...others] = [scribe(fault), scribe(), scribe()];

@@ -13,6 +13,7 @@ import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../..
 import { type CommandResult, encodeResults } from '../../../src/wire/results.ts';
 import { encodeThrown } from '../../../src/wire/thrown-error.ts';
 import { detached } from '../../harness/detached.ts';
+import { PROPERTY_SEED } from '../../harness/tier.ts';
 
 const text = (bytes: unknown): string => Buffer.from(bytes as Uint8Array).toString();
 const ok = (result: string): CommandResult => ({ failed: false, bytes: Buffer.from(result) });
@@ -230,4 +231,25 @@ describe('arguments that lose their content', () => {
     ignore(test.proposer.proposeBatch(Object.assign([Buffer.from('a')], { [Symbol.iterator]: () => once })));
     assert.deepEqual(test.sent[0]?.commands, ['a']);
   });
+});
+
+it('results of any size from one large answer are intact, and each keeps little memory alive', async () => {
+  using test = await open(1 << 20);
+  const sizes = fc.array(fc.oneof(fc.nat(20), fc.nat(3000), fc.nat(20_000)), {
+    minLength: 1,
+    maxLength: 60,
+    size: 'max',
+  });
+  await fc.assert(
+    fc.asyncProperty(sizes, async (lengths) => {
+      const expected = lengths.map((length, at) => Buffer.alloc(length, `${at};`));
+      const calls = expected.map(() => test.proposer.propose(Buffer.of(1)));
+      test.proposer.flush();
+      test.sent.pop()!.answer(1, ...expected.map((bytes) => ({ failed: false, bytes })));
+      const results = (await Promise.all(calls)).map(({ result }) => result);
+      assert.deepEqual(results, expected);
+      for (const { buffer, length } of results) assert.ok(buffer.byteLength <= Math.max(8192, 4 * length));
+    }),
+    { numRuns: 30, seed: PROPERTY_SEED },
+  );
 });

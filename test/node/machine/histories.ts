@@ -15,6 +15,7 @@ import { EXPIRY, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.
 import { TIER_OPERATION } from '../../../src/apps/logs/format/tiers.ts';
 import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
+import { DELIVER, SKIP_DELIVERY, START } from '../../../src/apps/typed/deliveries/format.ts';
 import { type Call, encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
 import { RUNTIME_VERSION } from '../../../src/apps/typed/runtime/bundle.ts';
 import { encodeValue } from '../../../src/apps/typed/values/index.ts';
@@ -33,6 +34,10 @@ export interface History {
 
 const STEPS = 150;
 const STEP_MILLIS = 300;
+const RETRY_STEPS = [STEPS - 2, STEPS + 3];
+const MARKED_STEPS = [STEPS - 1, STEPS + 4];
+
+const DELIVERY_STEPS = [STEPS - 1, STEPS + 1, STEPS + 2, STEPS + 3];
 
 const LINES = `SET $ 1,SET $ text,SET $ 2 NX,SET $ 3 IFEQ 1,SET $ 4 EX 1,GETDEL $,APPEND $ 0,INCR $,INCRBY $ -5,DEL $ $
 GET $,STRLEN $,DBSIZE,INCR,LPUSH $ 1`.split(/[,\n]/);
@@ -83,6 +88,27 @@ function groupCommand(random: Random, index: number): Uint8Array {
   return Buffer.concat(operations.map(encodeOperation));
 }
 
+/**
+ * Two steps for a second group. The first leaves a waiting record and a silent record for the snapshot. The second
+ * comes after the snapshot, and takes both again. The group's id and the tokens follow from the steps' indexes.
+ */
+function retryCommand(index: number): Uint8Array {
+  const log = 'retried';
+  const id = RETRY_STEPS[0]!;
+  const token = index === id ? id + 1 : index;
+  const settings = { ackMillis: STEP_MILLIS, maxPending: 2, maxDeliveries: 2, deadLetter: 'given-up' };
+  const settlement = { log, id, token, millis: STEP_MILLIS };
+  const operations: Operation[] = [
+    { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records: [Buffer.from('a'), Buffer.from('b')] },
+    { kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings },
+    { kind: GROUP_OPERATION.receive, log, id, max: 2 },
+    ...[1, 2, 3].map((at) => ({ kind: GROUP_OPERATION.deliverShared, index: at, ...settlement })),
+    ...[1, index === id ? 3 : 2].map((at) => ({ kind: GROUP_OPERATION.release, index: at, ...settlement })),
+    ...[1, 2].map((at) => ({ kind: GROUP_OPERATION.deadLetter, log, id, index: at, record: Buffer.from('job') })),
+  ];
+  return Buffer.concat(operations.map(encodeOperation));
+}
+
 function streamCommand(random: Random, index: number): Uint8Array {
   const log = random.pick(['chat', 'chat', 'notes']);
   const records = [Buffer.from(`${index}`)];
@@ -98,7 +124,23 @@ function streamCommand(random: Random, index: number): Uint8Array {
   return encodeOperation(index < 10 ? (operations[0] as Operation) : random.pick(operations));
 }
 
+/** Marks in sequence, out of sequence, and behind a refusal. The lanes begin before the snapshot, and go on after it. */
+function markedCommand(index: number): Uint8Array {
+  const sequence = MARKED_STEPS.indexOf(index) + 1;
+  const append = { kind: OPERATION.append, fence: 0, at: 0, cursor: null, records: [Buffer.from(`${index}`)] };
+  const operations: Operation[] = [
+    { ...append, log: 'in-sequence', mark: { lane: 1, sequence } },
+    { ...append, log: 'gap', mark: { lane: 2, sequence: 2 * sequence - 1 } },
+    { ...append, log: 'refused', mark: { lane: 3, sequence } },
+    { ...append, log: 'gap' },
+    { ...append, log: 'refused', at: 9 },
+  ];
+  return Buffer.concat(operations.map((operation) => encodeOperation(operation)));
+}
+
 function logsCommand(random: Random, index: number): Uint8Array {
+  if (MARKED_STEPS.includes(index)) return markedCommand(index);
+  if (RETRY_STEPS.includes(index)) return retryCommand(index);
   if (index % 5 === 2) return streamCommand(random, index);
   if (index % 5 === 1) return groupCommand(random, index);
   const log = random.pick(['orders', 'events']);
@@ -121,7 +163,28 @@ function logsCommand(random: Random, index: number): Uint8Array {
   return encodeOperation(random.pick(operations));
 }
 
+/**
+ * A delivery with a refusal and an invalid event, which is stuck in the snapshot. Afterwards the delivery is repeated,
+ * skipped and continued.
+ */
+function deliveryCommand(index: number): Uint8Array {
+  const source = 'shop/1:sold';
+  const at = (record: number) => ({ origin: 2 ** 32, logId: 1, index: record });
+  const event = (record: number, amount: number) => ({ ...at(record), input: encodeValue({ account: 'd', amount }) });
+  const [, , skip, last] = DELIVERY_STEPS;
+  if (index === skip) return SKIP_DELIVERY.encode({ source, index: 3 });
+  const rest = { source, to: at(5), obstacle: null };
+  if (index === last) return DELIVER.encode({ ...rest, command: 'deposit', from: at(3), events: [event(4, 1)] });
+  return DELIVER.encode({
+    ...rest,
+    command: 'withdraw',
+    from: START,
+    events: [event(1, 1), event(3, -1), event(4, 1)],
+  });
+}
+
 function typedCommand(random: Random, index: number): Uint8Array {
+  if (DELIVERY_STEPS.includes(index)) return deliveryCommand(index);
   if (index % 10 === 0) return Uint8Array.of(TYPED_COMMAND.fire);
   if (index % 10 === 5) return logsCommand(random, 3);
   const call = (): Call => {

@@ -8,9 +8,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { isScriptoriumError, type ScriptoriumError } from '../../../src/base/errors.ts';
+import { isShortage } from '../../../src/base/shortage.ts';
 import { asBatchResult } from '../../../src/node/client/results.ts';
 import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../../../src/node/machine/host.ts';
+import { CodeLibrary } from '../../../src/node/machine/programs/library.ts';
 import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
 import { EntryWriter, encodeEntry } from '../../../src/wire/batch/entries.ts';
 import type { SessionHeader } from '../../../src/wire/batch/session-header.ts';
@@ -103,6 +105,14 @@ test('a host serves pipelined calls in order, so a read sees every batch that wa
   assert.deepEqual(await Promise.all(calls), expected.flat());
 });
 
+test('a task that is sent to an idle thread without a message is not overtaken by the message behind it', async () => {
+  const host = await start();
+  for (let index = 1; index < 1000; index += 2) {
+    const both = [applied(host, batch(index, 'x')), applied(host, batch(index + 1, 'x'))];
+    assert.deepEqual(await Promise.all(both), [[`#${index}`], [`#${index + 1}`]]);
+  }
+});
+
 test('a host refuses a batch that skips or repeats an index, and then accepts the right batch', async () => {
   const host = await start();
   await host.apply([batch(1, 'a')]);
@@ -146,6 +156,14 @@ test('M03 an endless loop in a command kills the thread at the deadline, and lat
 test('M03 an endless loop in a query fails the query at the deadline', async () => {
   const host = await start({ runDeadlineMillis: 1500 });
   await assert.rejects(read(host, 'loop'), failed);
+});
+
+test('a failed assertion ends the thread and is blamed on its entry, even if the command catches the error', async () => {
+  const host = await startHost({ module: new URL('./machines/careless.js', import.meta.url), version: 1 });
+  await host.apply([batch(1, 'a')]);
+  const pending = [host.apply([batch(2, 'b', 'damage', 'c')]), host.apply([batch(5, 'd')])];
+  const expected = { code: 'STATE_MACHINE_FAILED', message: /died at index 3: internal check failed: "a page/ };
+  await Promise.all(pending.map((call) => assert.rejects(call, expected)));
 });
 
 test('M05 process.exit in the state machine fails every pending call', async () => {
@@ -198,6 +216,74 @@ test('M06 an upgrade that kills the thread counts as a crash, even if its error 
   await host.apply([batch(1, 'a')]);
   await assert.rejects(host.replace(host.library.own, 7), /allocation failed/);
   assert.equal(crashes.lastAt, 7);
+});
+
+const moduleOf = (source: string): URL => pathToFileURL(join(writeTree({ 'm.mjs': source }), 'm.mjs'));
+
+const ALLOCATING_MACHINE = `
+  const commands = {
+    direct: () => new ArrayBuffer(2 ** 52),
+    wrapped() {
+      try { commands.direct(); } catch (cause) { throw new Error('no room for the picture', { cause }); }
+    },
+    quoted() { throw new Error('Array buffer allocation failed'); },
+    invalid: () => new ArrayBuffer(-1),
+  };
+  const run = (bytes) => commands[Buffer.from(bytes).toString()]();
+  export default () => ({ apply: run, read: run });`;
+
+for (const command of ['direct', 'wrapped'])
+  test(`R33 a failed allocation in a command is a crash at that entry, and no result: ${command}`, async () => {
+    const crashes = new CrashHistory();
+    const host = await startHost({ module: moduleOf(ALLOCATING_MACHINE) }, crashes);
+    await assert.rejects(host.apply([batch(1, 'invalid', command)]), /died at index 2: Array buffer allocation failed/);
+    assert.equal(crashes.lastAt, 2);
+  });
+
+test('R33 errors that resemble a failed allocation are results, and so is a failed allocation in a query', async () => {
+  const host = await startHost({ module: moduleOf(ALLOCATING_MACHINE) });
+  await assert.rejects(read(host, 'direct'), { code: 'COMMAND_FAILED' });
+  for (const result of await applied(host, batch(1, 'quoted', 'invalid'))) assert.match(result, /^failed: /);
+});
+
+/** Calls `load` until it fails with an error that is no shortage. Resolves with the codes of all its errors. */
+async function codesOfFailures(load: () => Promise<unknown>): Promise<string[]> {
+  const codes: string[] = [];
+  while (codes.length < 20) {
+    const error = await load().catch((thrown: unknown) => thrown);
+    assert.ok(isScriptoriumError(error));
+    codes.push(error.code);
+    if (!isShortage(error)) break;
+  }
+  return codes;
+}
+
+const DOUBTS = Array.from({ length: 7 }, () => 'RESOURCE_EXHAUSTED');
+
+test('S28 code that keeps failing to load with EAGAIN while nothing is short is blamed in the end', async () => {
+  const library = await CodeLibrary.open({
+    module: moduleOf(`throw new Error('EAGAIN: the licence server is busy');`),
+  });
+  const codes = await codesOfFailures(() => startHost({ module: library.home, library }));
+  assert.deepEqual(codes, [...DOUBTS, 'STATE_MACHINE_FAILED']);
+});
+
+test('S28 the code of an upgrade is blamed for EMFILE in the end, but never while something is short', async (context) => {
+  const host = await startHost({
+    module: moduleOf(`export default () => {
+      if (globalThis.isLoaded) throw new Error('EMFILE');
+      globalThis.isLoaded = true;
+      return { apply() {}, read() {} };
+    };`),
+  });
+  const upgrade = () => host.replace(host.library.own, 1, true);
+  const { allocUnsafeSlow } = Buffer;
+  const shortage = context.mock.method(Buffer, 'allocUnsafeSlow', (bytes: number) =>
+    allocUnsafeSlow(bytes > 2 ** 24 ? 2 ** 52 : bytes),
+  );
+  assert.deepEqual(new Set(await codesOfFailures(upgrade)), new Set(['RESOURCE_EXHAUSTED']));
+  shortage.mock.restore();
+  assert.deepEqual(await codesOfFailures(upgrade), [...DOUBTS, 'CODE_MISSING']);
 });
 
 test('M04 M05 a state machine that runs out of memory kills only its own thread', async () => {

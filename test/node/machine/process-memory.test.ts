@@ -2,6 +2,10 @@
 import assert from 'node:assert/strict';
 import { totalmem } from 'node:os';
 import { test } from 'node:test';
+import { isFull } from '../../../src/net/status/memory-full.ts';
+import type { Program } from '../../../src/node/machine/code.ts';
+import { collectGarbage } from '../../../src/node/machine/memory/collect-garbage.ts';
+import { oldGenerationBytes } from '../../../src/node/machine/memory/heap-limit.ts';
 import { MemoryGauge } from '../../../src/node/machine/memory/memory-gauge.ts';
 import { MemoryMeter } from '../../../src/node/machine/memory/memory-meter.ts';
 import { limitBytes, ProcessNeed, residentBytes } from '../../../src/node/machine/memory/process-memory.ts';
@@ -70,13 +74,57 @@ function meterOf(kind: MemoryMeter['kind']) {
 
 function percentWith({ gauge, gibibytes, meter }: ReturnType<typeof meterOf>, kept: number, garbage = 0): number {
   Object.assign(gibibytes, { kept, garbage });
-  meter.worked(1);
+  meter.worked();
   return Math.round(100 * (gauge.now?.share ?? 0));
 }
 
 test("M15: garbage does not count towards the process's share of its memory limit", () => {
   const live = meterOf('copied');
   assert.deepEqual([percentWith(live, 30, 20), percentWith(live, 40), percentWith(live, 48)], [60, 80, 96]);
+});
+
+test('M15: the heap that a restored state will need counts before the state is decoded', () => {
+  const { gauge, meter } = meterOf('single');
+  let deferredBytes = 0.8 * oldGenerationBytes();
+  meter.measureDeferredBytes = () => deferredBytes;
+  meter.restored();
+  assert.ok(gauge.now!.share >= 0.8);
+  deferredBytes = 0;
+  meter.collect();
+  assert.ok(gauge.now!.share < 0.4);
+});
+
+test('a single small command that fills the quota is noticed before the next command', () => {
+  const { gauge, meter } = meterOf('single');
+  meter.quotaBytes = GIBIBYTE / 8;
+  const state = new Uint8Array(meter.quotaBytes);
+  meter.worked();
+  assert.ok(isFull(gauge.now));
+  assert.equal(gauge.now.limitBytes, state.length);
+});
+
+test('the room for a deploy is used up long before the memory is full, and sooner if a migration can come', () => {
+  const percentsWith = (program: object, gibibytes: number): readonly (number | null)[] => {
+    const live = meterOf('single');
+    live.meter.runs(program as Program);
+    const full = percentWith(live, gibibytes);
+    const use = live.gauge.deployUse;
+    return [full, use && Math.round((100 * use.used) / use.limit)];
+  };
+  const ofUser = { text: '', packages: [] };
+  // Five states must fit into 90 GiB.
+  assert.deepEqual(percentsWith(ofUser, 27), [27, 150]);
+  assert.deepEqual(percentsWith({ module: 'logs', version: 6 }, 36), [36, 120]);
+  assert.deepEqual(percentsWith({ module: 'never deployed' }, 36), [36, null]);
+});
+
+test('the copies of a deploy must also fit into the heap of one thread', () => {
+  const { gauge, meter } = meterOf('single');
+  meter.runs({ text: '', packages: [] } as object as Program);
+  meter.measureDeferredBytes = () => 0.3 * oldGenerationBytes();
+  meter.restored();
+  assert.ok(gauge.now!.share < 0.5);
+  assert.ok(gauge.deployUse!.used > gauge.deployUse!.limit);
 });
 
 test('M15: a second copy of the state gives up before the process reaches its memory limit', () => {
@@ -99,8 +147,30 @@ test('M15: the meter polls rarely when the process is far from its limit, and of
       collectGarbage: () => {},
     });
     polls = 0;
-    for (millis = 1; millis <= 1000; millis++) meter.worked(1);
+    for (millis = 1; millis <= 1000; millis++) meter.worked();
     return polls;
   };
   assert.deepEqual([pollsInASecond(1), pollsInASecond(74.99)], [4, 200]);
+});
+
+test('the memory of other shards fills shard 0 only at the last defence, or if shard 0 exceeds its own share', () => {
+  const isFullWith = (shardsGibibytes: number, ownGibibytes: number): boolean => {
+    const gauge = new MemoryGauge();
+    let processBytes = 0;
+    const meter = new MemoryMeter(gauge, {
+      residentBytes: () => processBytes,
+      now: () => 1000,
+      limitBytes: () => 2 * GIBIBYTE,
+      collectGarbage() {},
+    });
+    gauge.isBesideShards = true;
+    meter.kind = ownGibibytes === 0 ? 'copied' : 'single';
+    const state = new Uint8Array(ownGibibytes * GIBIBYTE);
+    processBytes = shardsGibibytes * GIBIBYTE + state.length;
+    meter.worked();
+    return isFull(gauge.now);
+  };
+  collectGarbage(); // the buffers of earlier tests would count as state
+  assert.deepEqual([isFullWith(1, 0), isFullWith(1.55, 0), isFullWith(1.85, 0)], [false, false, true]);
+  assert.equal(isFullWith(1.05, 0.5), true);
 });

@@ -10,8 +10,9 @@ import {
   MAX_SESSIONS,
   Sessions,
 } from '../../../src/node/machine/sessions.ts';
-import { encodeBlocks, PieceReader } from '../../../src/node/machine/snapshot-format.ts';
 import { decodeResults, encodeResults } from '../../../src/wire/results.ts';
+import { encodeBlocks, PieceReader } from '../../../src/wire/snapshot-format.ts';
+import { PROPERTY_SEED } from '../../harness/tier.ts';
 
 const bytesOf = (table: Sessions): Buffer => Buffer.concat([...encodeBlocks(table.snapshot())]);
 
@@ -22,6 +23,59 @@ function copyOf(table: Sessions): Sessions {
   pieces.end();
   return copy;
 }
+
+describe('a frozen session table', () => {
+  const texts = (pieces: Iterable<Uint8Array>): string[] =>
+    [...pieces].map((piece) => Buffer.from(piece).toString('hex'));
+
+  test('yields the table of its moment, whatever calls come between its pieces', () => {
+    const calls = fc.array(fc.record({ session: fc.integer({ min: 1, max: 4 }), awaited: fc.nat(3) }), {
+      maxLength: 40,
+    });
+    fc.assert(
+      fc.property(calls, calls, (before, during) => {
+        const table = new Sessions();
+        const sequences = new Map<number, number>();
+        let index = 10;
+        const call = ({ session, awaited }: (typeof before)[number]): void => {
+          if (!sequences.has(session)) table.open(session, 5);
+          const sequence = (sequences.get(session) ?? 0) + 1;
+          sequences.set(session, sequence);
+          const header = { session, key: 5, sequence, firstOpen: Math.max(1, sequence - awaited), count: 1 };
+          assert.equal(table.begin(header), 'apply');
+          table.applied(header, index++, Buffer.from(`${index}`));
+        };
+        for (const each of before) call(each);
+        const expected = texts(table.snapshot());
+        const left = [...during];
+        const found: Uint8Array[] = [];
+        for (const piece of table.freeze().pieces()) {
+          found.push(piece);
+          for (const each of left.splice(0, 3)) call(each);
+        }
+        assert.deepEqual(texts(found), expected);
+      }),
+      { seed: PROPERTY_SEED },
+    );
+  });
+
+  test('keeps results that the live table drops, and sessions that it forgets', () => {
+    const table = new Sessions();
+    const call = (session: number, sequence: number, result: Buffer): void => {
+      const header = { session, key: 5, sequence, firstOpen: 1, count: 1 };
+      table.begin(header);
+      table.applied(header, sequence, result);
+    };
+    for (const session of [1, 2, 3]) table.open(session, 5);
+    call(1, 1, Buffer.from('dropped'));
+    const expected = texts(table.snapshot());
+    const frozen = table.freeze();
+    const large = Buffer.alloc(MAX_KEPT_ANSWER_BYTES);
+    for (let sequence = 1; sequence <= MAX_RESULTS_BYTES / large.length; sequence++) call(3, sequence, large);
+    for (let session = 4; session < 4 + MAX_SESSIONS; session++) table.open(session, 5);
+    assert.deepEqual(texts(frozen.pieces()), expected);
+  });
+});
 
 describe('the session table', () => {
   test('C01: applies a call at most once and keeps its first answer, in any order of repeats', () => {

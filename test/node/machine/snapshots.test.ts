@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { isScriptoriumError } from '../../../src/base/errors.ts';
 import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
 import type { MachineHost } from '../../../src/node/machine/host.ts';
-import { BLOCK_BYTES } from '../../../src/node/machine/snapshot-format.ts';
+import { BLOCK_BYTES } from '../../../src/wire/snapshot-format.ts';
 import { batch, read, startHost } from './hosts.ts';
 
 const DEADLINE_MILLIS = 600;

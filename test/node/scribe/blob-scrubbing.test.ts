@@ -20,7 +20,7 @@ async function pauseAfter(context: TestContext, readMillis: readonly number[]): 
   }
   const repair = new BlobRepair({
     options: { alarms: new Alarms(silentLogger), logStart: () => 0 },
-    labels: { all: [{ id: 'blob' }], find: () => undefined },
+    labels: { all: [{ id: 'blob' }], chunks: [] },
     files: { dataBlobs: [], verify, folder: { scrub: async () => {} } },
   } as never);
   await setImmediate();

@@ -1,15 +1,16 @@
 /** Tests, on a real journal, which out-of-line values join data blobs, and when the values no longer need the log. */
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { BulkScanner } from '../../../src/node/scribe/blobs/bulk-scanner.ts';
 import { JournalStore } from '../../../src/node/scribe/log-store.ts';
 import { BlobFiles } from '../../../src/storage/blobs/blob-files.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { BULK_HEADROOM_BYTES, encodeBulkInPlace, STUB_BYTES } from '../../../src/wire/batch/batch.ts';
 import { BLOB_BLOCK_BYTES, encodePieces, pieceIn, toggleSalt } from '../../../src/wire/blob.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { freshJournal, IDENTITY, TestJournal } from '../../storage/temporary.ts';
+import { freshJournal, IDENTITY, makeBatch, TestJournal } from '../../storage/temporary.ts';
 
 /** Each out-of-line value has a data blob of its own, whose id is its index. */
 function outOfLineValueAt(index: number): Uint8Array {
@@ -21,10 +22,10 @@ function outOfLineValueAt(index: number): Uint8Array {
     .bytes;
 }
 
-async function threeValues(context: TestContext) {
+async function threeValues(context: TestContext, batchAt = outOfLineValueAt) {
   const directory = temporaryDirectory();
   const { journal: writer } = await freshJournal(directory);
-  for (const index of [1, 2, 3]) writer.append(outOfLineValueAt(index));
+  for (const index of [1, 2, 3]) writer.append(batchAt(index));
   await writer.close(); // Otherwise reads would come from the journal's memory.
   const opened = await TestJournal.open(directory);
   const { journal } = opened;
@@ -37,7 +38,6 @@ async function threeValues(context: TestContext) {
     reached: () => 3,
     has: () => true,
     wants: () => true,
-    planned() {},
   });
   /** The data blobs that a restart finds without the log. */
   const saved = async () => (await open()).ids.toSorted();
@@ -50,6 +50,16 @@ test('the scanner ignores out-of-line values that it has skipped, though the jou
   scanner.skipTo(2);
   await scanner.scan();
   assert.deepEqual(files.ids, [1, 3]);
+});
+
+test('the scanner passes over a plan that an earlier build has logged', async (context) => {
+  const content = Buffer.alloc(BULK_HEADROOM_BYTES + 5000).subarray(BULK_HEADROOM_BYTES);
+  const at = { term: 1, firstIndex: 2, timestampMillis: 1 };
+  const plan = encodeBulkInPlace('plan', at, { dataBlob: 2, offset: 0, length: content.length }, content).bytes;
+  const { scanner, saved } = await threeValues(context, (index) => (index === 2 ? plan : outOfLineValueAt(index)));
+  await scanner.scan();
+  await scanner.keep();
+  assert.deepEqual([scanner.needsLog(3), await saved()], [false, [1, 3]]);
 });
 
 test('an out-of-line value with a damaged stub needs the log until the stub is repaired', async (context) => {
@@ -79,4 +89,32 @@ test('out-of-line values need the log until a retry succeeds in saving their ind
   rmdirSync(obstacle);
   await scanner.keepIfDue();
   assert.deepEqual([scanner.needsLog(3), await saved()], [false, [1, 2, 3]]);
+});
+
+test('out-of-line values stay readable when compaction moves their batches, also after a restart', async (context) => {
+  const { directory, opened, journal, files, scanner } = await threeValues(context);
+  const valuesIn = async (from: BlobFiles) =>
+    pieceIn(await from.read([1, 2, 3].map((id) => ({ id, block: 0, blocks: 1 }))).finally(() => from.close())).data;
+  const expected = Buffer.concat([1, 2, 3].map((id) => Buffer.alloc(BLOB_BLOCK_BYTES, id)));
+  await scanner.scan(2);
+  await scanner.keep();
+  // Another shard fills two segments and is deleted, which leaves only these values in the old segments.
+  for (let index = 1; journal.stats().blockBytes < 2.2 * journal.stats().segmentBytes; index++)
+    await opened.durable(journal.append(makeBatch({ firstIndex: index, entryBytes: 2 ** 20 }), 9));
+  await opened.durable(journal.deleteSublog(9));
+  const [firstSegment] = files.kept.pathsOf(1);
+  await until('the first segment is released', () => !existsSync(firstSegment) || undefined);
+  assert.deepEqual(journal.sublogs(), [0]);
+  await scanner.scan();
+  await scanner.sweep();
+  assert.ok(expected.equals(await valuesIn(files)));
+
+  // After a restart, the scan finds the new places. The old segment is then no longer needed.
+  const reopened = await BlobFiles.open(directory, IDENTITY.clusterId);
+  const facts = { reached: () => 3, has: () => true, wants: () => true };
+  const rescanner = new BulkScanner({ entries: new JournalStore(journal, 0), files: reopened, ...facts });
+  await rescanner.scan();
+  await rescanner.sweep();
+  assert.deepEqual(files.kept.pathsOf(1).filter(existsSync), []);
+  assert.ok(expected.equals(await valuesIn(reopened)));
 });

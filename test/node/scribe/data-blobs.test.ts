@@ -1,22 +1,12 @@
 /**
  * Tests data blobs on real scribes: writing to a quorum, replication, repair, deletion, backup, membership changes,
- * read tokens, and assembly from the log. Each test has its own cluster, and the tests of a suite run concurrently.
+ * and read tokens. Each test has its own cluster, and the tests of a suite run concurrently.
  */
 
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  closeSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
@@ -24,7 +14,6 @@ import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { Quorums } from '../../../src/index.ts';
-import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import { awaitReplicated, dataBlobsOnNoScribe, openDataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
 import { TokenReader } from '../../../src/net/rpc/read-tokens.ts';
@@ -45,7 +34,6 @@ import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { BLOB_BLOCK_BYTES, blocksIn, checked, pieceIn } from '../../../src/wire/blob.ts';
 import { NO_CATALOG } from '../../../src/wire/data-blob.ts';
-import { DataBlobPlan } from '../../../src/wire/data-blob-plan.ts';
 import { macOf, RANGES, READ_TOKEN } from '../../../src/wire/read-token.ts';
 import { createRig } from '../../harness/cluster.ts';
 
@@ -69,21 +57,12 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
   for (const number of all) await start(number);
   const on = (numbers: readonly number[], id = cluster.clusterId) => {
     const members = { scribes: numbers.map((number) => nodes[number]!.address), quorum: Math.min(2, numbers.length) };
-    const store = openDataBlobStore(
-      { clusterId: id },
-      () => members,
-      () => assert.fail('only a leader has a plan logged'),
-    );
+    const store = openDataBlobStore({ clusterId: id }, () => members);
     context.after(() => store.close());
     return store;
   };
   const contacts = { ...rig.contacts, workers: [] };
-  let own: DataBlobStore;
-  const owner: BuiltInServiceFactory = ({ openDataBlobs }) => {
-    own = openDataBlobs();
-    return { liveDataBlobs: async () => NO_CATALOG, stop: own.close };
-  };
-  const assemble: DataBlobStore['assemble'] = (id, plans) => own.assemble(id, plans);
+  const owner: BuiltInServiceFactory = () => ({ liveDataBlobs: async () => NO_CATALOG });
   const startWorker = async (service = owner): Promise<Client> => {
     writeFileSync(pathOf('machine.mjs'), MACHINE);
     const worker = await rig.startWorker('w', {
@@ -121,7 +100,6 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
     await rig.startScribe(number, { ...TIMING, port, advertise: address });
   };
   return {
-    assemble,
     cluster,
     contacts,
     nodes,
@@ -388,6 +366,20 @@ describe('read tokens', { concurrency: true }, () => {
     await Promise.all([...reads, reads[20]!.then(() => nodes[0]!.stop())]);
   });
 
+  test('a client reuses the memory of ranges only after their release, which counts once', async (context) => {
+    const { readTokenFor, read } = await startReader(context);
+    const length = 2 ** 21 + 1;
+    const readFrom = async (offset: number) => read(await readTokenFor([{ dataBlob: 1, offset, length }]));
+    const first = await readFrom(0);
+    const kept = await readFrom(1);
+    first.release!();
+    const reused = await readFrom(2);
+    first.release!();
+    await readFrom(3);
+    same(kept[0]!, LARGE.subarray(1, 1 + length));
+    same(reused[0]!, LARGE.subarray(2, 2 + length));
+  });
+
   test('a read token is valid only for its own ranges and scribes, and not after a restart', async (context) => {
     const { readTokenFor, read, on, nodes, start, contacts } = await startReader(context);
     const range = { dataBlob: 1, offset: 10, length: 10 };
@@ -446,6 +438,40 @@ describe('read tokens', { concurrency: true }, () => {
     });
     await shows({ repaired: 1, damaged: 0 }, [0, 1]);
     for (const readToken of readTokens) same((await read(readToken))[0]!, LARGE.subarray(5, 100_005));
+    const replyBytes = () => nodes[0]!.status().dataBlobs.nativeReads!.replyBytes;
+    const before = replyBytes();
+    await read(readTokens[0]!);
+    await until('the addon to serve the repaired copy', () => replyBytes() > before || undefined);
+  });
+
+  test('a read token no longer works once its data blob is dropped, though the file was just read', async (context) => {
+    const { readTokenFor, read, store, client, shows, on } = await startReader(context);
+    const { index } = await client.propose(Buffer.from('a command'), { deadlineMillis: 60_000 });
+    const readToken = await readTokenFor([ALL_OF_SMALL], on([0]));
+    await read(readToken);
+    await store.retain({ index, through: 2, live: [1], open: [] });
+    await shows({ held: 1 }, [0]);
+    await assert.rejects(read(readToken), { code: 'RANGE_GONE' });
+  });
+
+  test('concurrent reads of neighbouring ranges go to one scribe, and long reads to several', async (context) => {
+    const { readTokenFor, read, nodes } = await startReader(context);
+    const replyBytes = () => nodes.map((node) => node.status().dataBlobs.nativeReads!.replyBytes);
+    const scribesAskedFor = async (length: number): Promise<number> => {
+      const ranges = [0, 1, 2, 3].map((number) => ({ dataBlob: 1, offset: number * length, length }));
+      const readTokens = await Promise.all(ranges.map((range) => readTokenFor([range])));
+      const before = replyBytes();
+      await Promise.all(readTokens.map(read));
+      return await until('the replies to be counted', () => {
+        const sent = replyBytes().map((bytes, number) => bytes - before[number]!);
+        return sent[0]! + sent[1]! + sent[2]! >= 4 * length
+          ? sent.filter((bytes) => bytes >= length).length
+          : undefined;
+      });
+    };
+    // A client avoids a scribe that has been slow, so a busy host may need several attempts.
+    await until('one scribe', async () => (await scribesAskedFor(16 * BLOB_BLOCK_BYTES)) === 1 || undefined);
+    await until('several scribes', async () => (await scribesAskedFor(128 * BLOB_BLOCK_BYTES)) > 1 || undefined);
   });
 
   test('a reply leaks no bytes of an earlier reply, and its checksums detect any change', async (context) => {
@@ -521,62 +547,13 @@ describe('read tokens', { concurrency: true }, () => {
   });
 });
 
-function planOf(write: (plan: DataBlobPlan) => void): Uint8Array {
-  const plan = new DataBlobPlan();
-  write(plan);
-  return plan.written();
-}
-
-const fromCommand = (index: number, offset: number, expected: Uint8Array): Uint8Array =>
-  planOf((plan) => {
-    plan.fromCommand(index, offset, expected.length);
-    plan.check(expected);
-  });
-
-describe('data blobs that scribes assemble from a plan in the log', { concurrency: true }, () => {
-  test('have the planned bytes, even on a scribe that was down and follows the plan later', async (context) => {
-    const { all, on, nodes, start, startWorker, shows, assemble, fileOf } = await startScribes(context);
-    const client = await startWorker();
-    const commands = [1, 300, 2 ** 20, 70_000, 2 ** 20, 2 ** 20, 9].map((length) => randomBytes(length));
-    const applied = await Promise.all(commands.map((command) => client.propose(command, { deadlineMillis: 60_000 })));
-    await on(all).write(1, [LARGE]);
-    await shows({ held: 1 });
-    await nodes[0]!.stop();
-    const plans: Uint8Array[] = [];
-    const expected: Uint8Array[] = [];
-    for (const [step, position] of [6, 2, 0, 5, 2, 1, 3, 4].entries()) {
-      const part = commands[position]!.subarray(position);
-      const range = { dataBlob: 1, offset: (7 - step) * 30_001, length: step === 7 ? LARGE.length : 10 ** (step % 6) };
-      plans.push(
-        fromCommand(applied[position]!.index, position, part),
-        planOf((plan) => plan.fromDataBlob(range)),
-        planOf((plan) => plan.literal(SMALL)),
-      );
-      expected.push(part, LARGE.subarray(range.offset, range.offset + range.length), SMALL);
-    }
-    await assemble(2, plans);
-    await Promise.all([nodes[2]!.stop(), rmSync(fileOf(1, 2))]); // there is no copy to fetch
-    await start(0);
-    await shows({ held: 2 }, [0]);
-    await start(2);
-    const whole = Buffer.concat(expected);
-    for (const number of [0, 2]) same(await on([number]).read(2, 0, whole.length), whole);
-  });
-
-  test('fail without waiting for a hung scribe when another scribe cannot follow the plan', async (context) => {
-    const { all, on, shows, fileOf, nodes, assemble, startWorker } = await startScribes(context);
-    await (await startWorker()).ready({ deadlineMillis: 60_000 });
-    await on(all).write(1, [SMALL]);
-    await shows({ held: 1 });
-    for (const number of [1, 2]) rmSync(fileOf(number, 1));
-    execFileSync('mkfifo', [fileOf(2, 1)]); // Opening a named pipe blocks until it has a writer.
-    const error = await assemble(2, [planOf((plan) => plan.fromDataBlob({ dataBlob: 1, offset: 0, length: 9 }))]).catch(
-      (it) => it,
-    );
-    const writer = openSync(fileOf(2, 1), 'r+');
-    rmSync(fileOf(2, 1));
-    closeSync(writer);
-    assert.deepEqual([error.code, error.message.includes(nodes[2]!.address)], ['CORRUPT', false]);
+describe('data blobs that the log speaks of', { concurrency: true }, () => {
+  test('are not assembled for a leader of an earlier build, which is told to upload them', async (context) => {
+    const { contacts, nodes } = await startScribes(context, 1);
+    await withPeers(contacts, [nodes[0]!.address], undefined, async ([scribe]) => {
+      const call = { kind: 'awaitDataBlob', dataBlob: 1, plan: { index: 1, term: 1 } } as const;
+      await assert.rejects(ask(scribe!, call, 'noted'), { code: 'RANGE_GONE' });
+    });
   });
 
   test('raise an alarm until a retry succeeds in keeping their out-of-line values', async (context) => {
@@ -593,50 +570,5 @@ describe('data blobs that scribes assemble from a plan in the log', { concurrenc
     rmSync(obstacle, { recursive: true });
     await until('its end', () => alarm() === undefined || undefined);
     assert.ok(readFileSync(obstacle).length > 0);
-  });
-
-  test('are not stored if the plan is wrong, or a source is missing or damaged', async (context) => {
-    const { on, startWorker, flip, pathOf, assemble } = await startScribes(context, 1);
-    const store = on([0]);
-    const client = await startWorker();
-    const { index } = await client.propose(SMALL, { deadlineMillis: 60_000 });
-    await client.propose(LARGE.subarray(0, SMALL.length), { deadlineMillis: 60_000 });
-    await store.write(1, [SMALL]);
-    flip(0, 1, 2);
-    const front = SMALL.subarray(0, 100);
-    const fromDataBlob = (dataBlob: number, offset: number, length: number) =>
-      planOf((plan) => plan.fromDataBlob({ dataBlob, offset, length }));
-    const unchecked = planOf((plan) => plan.fromCommand(index, 0, 100));
-    const wrong: Record<string, Uint8Array[]> = {
-      CORRUPT: [
-        fromCommand(index, 1, front),
-        fromCommand(index + 1, 0, front),
-        fromCommand(1, 0, front),
-        fromCommand(index, SMALL.length - 99, front),
-        fromDataBlob(1, SMALL.length, BLOB_BLOCK_BYTES),
-        fromCommand(index + 1000, 0, front),
-        fromDataBlob(1, 2 * BLOB_BLOCK_BYTES + 5, 1),
-      ],
-      RANGE_GONE: [fromCommand(0, 0, front), fromDataBlob(9, 0, 1)],
-      BAD_FRAME: [
-        unchecked,
-        Buffer.concat([unchecked, fromCommand(index, 0, front)]),
-        planOf((plan) => plan.check(front)),
-        fromDataBlob(1, 0, 2 ** 32 - 1),
-        fromDataBlob(1, 0, 0),
-        fromDataBlob(1, 0, 1).subarray(0, -1),
-        new Uint8Array(0),
-        Uint8Array.of(4),
-      ],
-      TOO_LARGE: [Buffer.alloc(8 * 2 ** 20)],
-    };
-    for (const [code, plans] of Object.entries(wrong))
-      for (const plan of plans) await assert.rejects(assemble(2, [plan]), { code, outcome: 'not-executed' });
-    assert.deepEqual(
-      readdirSync(pathOf('s0/blobs')).filter((name) => name.startsWith(blobFileName(2))),
-      [],
-    );
-    await assemble(3, [fromCommand(index, 0, front)]);
-    same(await store.read(3, 0, 100), front);
   });
 });

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
+import type { NativeLink } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { Persist, ReadLog } from '../../../src/core/effects.ts';
 import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
@@ -58,6 +59,10 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
   let driver: ScribeDriver;
   let sent: { readonly to: PeerKey; readonly message: Message }[];
   let failure: unknown;
+  /** The leader's link, if the fast path may have it. */
+  let lendable: NativeLink | null;
+  /** The kind of each message that was sent while the fast path had the leader's link. */
+  let sentWhileLent: Message['kind'][];
   const receive = (from: PeerKey, message: Message): void => driver.step({ kind: 'message', from, message });
   const acknowledged = (): number[] =>
     sent.flatMap(({ message }) => (message.kind === 'appendReply' ? message.durable.index : []));
@@ -76,6 +81,8 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
     store = new Store();
     sent = [];
     failure = null;
+    lendable = null;
+    sentWhileLent = [];
     driver = new ScribeDriver({
       store,
       start: {
@@ -91,7 +98,16 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
       },
       timing: { electionTimeoutMinMillis: 150, maxLeaseMillis: 0, presumedLeaseMillis: 0 },
       clock: new ManualClock(),
-      send: (to, message) => sent.push({ to, message }) > 0,
+      send(to, message) {
+        if (driver.isGranted) sentWhileLent.push(message.kind);
+        return sent.push({ to, message }) > 0;
+      },
+      fastPath: {
+        store: { grantFastPath: () => true, renewFastPath: () => null, revokeFastPath: () => null },
+        linkTo: () => lendable,
+        synced() {},
+        moved() {},
+      },
       want: () => undefined,
       failed: (error) => {
         failure = error;
@@ -108,6 +124,18 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
     assert.ok(!acknowledged().includes(5));
     driver.durable(store.lastWriteSequence, 1);
     assert.equal(acknowledged().at(-1), 5);
+  });
+
+  test("reads the log and answers a reader while the fast path has the leader's link", (context) => {
+    lendable = {} as NativeLink;
+    append();
+    assert.ok(driver.isGranted);
+    const wasLent: boolean[] = [];
+    const read = context.mock.method(store, 'read', () => void wasLent.push(driver.isGranted));
+    receive(OTHER, { kind: 'read', request: 1, prev: at(2, 1), asOf: null, maxBytes: 1000 });
+    assert.deepEqual(wasLent, [true]);
+    read.mock.calls[0]?.arguments[1]?.([batch(3, 1)]);
+    assert.deepEqual(sentWhileLent, ['readReply']);
   });
 
   test('R30: stops and sends nothing more when the store fails', () => {

@@ -58,6 +58,7 @@ class Scribe {
     this.#fastPath = fastPath;
     this.journal = Object.assign(journal, {
       grantFastPath(
+        _sublog: number,
         _link: NativeLink,
         grant: FastPathGrant,
         validMillis: number,
@@ -67,7 +68,7 @@ class Scribe {
         fastPath.grant(grant, effects, handBack);
         return fastPath.renew(validMillis, 0) !== null;
       },
-      renewFastPath: (validMillis: number) => fastPath.renew(validMillis, 0),
+      renewFastPath: (_sublog: number, validMillis: number) => fastPath.renew(validMillis, 0),
       revokeFastPath: () => fastPath.revoke(),
     });
     this.store = new Store(journal, 0);

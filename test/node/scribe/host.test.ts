@@ -15,7 +15,6 @@ import { createRig, startRig } from '../../harness/cluster.ts';
 /** Returns a fake log that records the calls of its host in `calls`. */
 function recordingLog(name: string, calls: string[], more: Partial<HostedLog> = {}): HostedLog {
   return {
-    isOnFastPath: false,
     commitIndex: 0,
     durable: (writeSequence) => void calls.push(`${name} durable ${writeSequence}`),
     damaged: ({ from, to }) => void calls.push(`${name} damaged ${from}-${to}`),
@@ -32,13 +31,13 @@ function recordingLog(name: string, calls: string[], more: Partial<HostedLog> = 
 }
 
 /** The journal's callbacks for two logs, with the numbers 0 and 1. */
-function twoRoutedLogs(ofSecond: Partial<HostedLog> = {}) {
+function twoRoutedLogs() {
   const calls: string[] = [];
   const metrics = new ScribeMetrics(systemClock, silentLogger);
   const journal = routeJournalEvents({
     logs: new Map([
       [0, recordingLog('first', calls)],
-      [1, recordingLog('second', calls, ofSecond)],
+      [1, recordingLog('second', calls)],
     ]),
     metrics,
     logger: silentLogger,
@@ -71,14 +70,14 @@ test('damage is reported only to the log that contains it', () => {
 
 test('a group commit is reported to every log, and counted once', () => {
   const { calls, metrics, journal } = twoRoutedLogs();
-  journal.onDurable(5, 100);
+  journal.onDurable(5, 100, false);
   assert.deepEqual(calls, ['first durable 5', 'second durable 5']);
   assert.equal(metrics.syncs.count, 1);
 });
 
 test('the host does not count a group commit that a fast path counts', () => {
-  const { metrics, journal } = twoRoutedLogs({ isOnFastPath: true });
-  journal.onDurable(5, 100);
+  const { metrics, journal } = twoRoutedLogs();
+  journal.onDurable(5, 100, true);
   assert.equal(metrics.syncs.count, 0);
 });
 
@@ -115,9 +114,11 @@ test('a log recovers the state that the journal has under its number', async (co
   }
 });
 
-test("a scribe refuses, and unlocks, a directory that has a log other than the cluster's", async (context) => {
+test('a scribe refuses, and unlocks, a directory that has a log which belongs to no shard', async (context) => {
   const { rig, options } = await formattedScribe(context);
-  await addSecondLog(options);
+  const host = await ScribeHost.open(options);
+  new JournalStore(host.journal, 1).write({ kind: 'truncatePrefix', through: { index: 5, term: 1 } });
+  await host.close();
   await assert.rejects(rig.startScribe(0), { code: 'UNSUPPORTED_FORMAT' });
   await (await ScribeHost.open(options)).close();
 });

@@ -3,8 +3,11 @@
  * the addon holds replies back until they make a quorum.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
+import type { Message } from '../../../src/core/messages.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
+import { SocketLink } from '../../../src/net/links/transport/socket-link.ts';
 import { Sender } from '../../../src/net/links/transport/ws-library.ts';
 import { collectGarbage } from '../../../src/node/machine/memory/collect-garbage.ts';
 import type { Journal } from '../../../src/storage/journal.ts';
@@ -14,6 +17,7 @@ import { PING } from '../../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage } from '../../../src/wire/message.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { dial, type End, rawUpgraded, Server } from '../../net/links/ends.ts';
+import { LinkNode } from '../../net/links/link-nodes.ts';
 import { freshJournal, makeBatch, TestJournal } from '../../storage/temporary.ts';
 
 const LEADER = { term: 1, incarnation: 'a'.repeat(32), round: 0, leaseMillis: 0 };
@@ -52,21 +56,48 @@ async function granted(context: TestContext) {
 async function lend(context: TestContext, scribe: End): Promise<Journal> {
   const { journal } = await freshJournal(temporaryDirectory(), { genesis: [makeBatch({ firstIndex: 1 })] });
   context.after(() => journal.close());
-  const grant = { ...LEADER, tail: 1, durable: 1, acknowledged: 1, commit: 1, fsyncMicros: 0, maxLeaseMillis: 0 };
-  const revoke = (): void => void journal.revokeFastPath();
-  assert.ok(journal.grantFastPath(scribe.link!.native!, { ...grant, unfinished: [] }, HOUR_MILLIS, 0, revoke));
+  grantTo(journal, CLUSTER_SUBLOG, scribe);
   return journal;
+}
+
+/** Starts the fast path for a log that has one durable entry. */
+function grantTo(journal: Journal, sublog: number, scribe: End): void {
+  const grant = { ...LEADER, tail: 1, durable: 1, acknowledged: 1, commit: 1, fsyncMicros: 0, maxLeaseMillis: 0 };
+  const revoke = (): void => void journal.revokeFastPath(sublog);
+  assert.ok(journal.grantFastPath(sublog, scribe.link!.native!, { ...grant, unfinished: [] }, HOUR_MILLIS, 0, revoke));
 }
 
 test('the fast path stores and answers appends while the event loop is blocked', async (context) => {
   const { leader, scribe, journal } = await granted(context);
   for (let index = 2; index <= 20; index++) {
     leader.link!.send(append(index));
-    while (journal.renewFastPath(HOUR_MILLIS, 0)!.acknowledged < index);
+    while (journal.renewFastPath(0, HOUR_MILLIS, 0)!.acknowledged < index);
   }
   await leader.until(({ frames }) => durableIn(frames.at(-1)) === 20);
   assert.deepEqual(scribe.frames, []);
   assert.equal(decodeBatches(await journal.read(CLUSTER_SUBLOG, 2, 2 ** 20)).length, 19);
+});
+
+test('a log whose grant has ended hears when its records are durable, though another log has a grant', async (context) => {
+  const [first, second] = await connect(context, 2);
+  const directory = temporaryDirectory();
+  await (await freshJournal(directory)).journal.close();
+  // Each block is delayed, so that the grant ends while its record is unfinished.
+  const opened = await TestJournal.open(directory, { lingerMicros: 200_000 });
+  const { journal } = opened;
+  context.after(() => journal.close());
+  journal.append(makeBatch({ firstIndex: 1 }), 5);
+  await opened.durable(journal.append(makeBatch({ firstIndex: 1 }), 6));
+  grantTo(journal, 5, first!.scribe);
+  grantTo(journal, 6, second!.scribe);
+  first!.leader.link!.send(append(2));
+  while (journal.sublog(5).tail.index < 2);
+  const { writes, durableWriteSequence } = journal.revokeFastPath(5)!;
+  if (writes[0]!.writeSequence > durableWriteSequence) await opened.durable(writes[0]!.writeSequence);
+  assert.deepEqual(Buffer.from(await journal.readUnstamped(5, 2, 1)), Buffer.from(makeBatch({ firstIndex: 2 })));
+  second!.leader.link!.send(append(2));
+  await second!.leader.until(({ frames }) => durableIn(frames.at(-1)) === 2);
+  assert.deepEqual(second!.scribe.frames, []);
 });
 
 test("a frame that is not an append ends the fast path's grant, and later frames stay in order", async (context) => {
@@ -80,7 +111,7 @@ test("a frame that is not an append ends the fast path's grant, and later frames
 
 test('the fast path takes no append after its grant expires, so a hung scribe stops answering', async (context) => {
   const { leader, scribe, journal } = await granted(context);
-  journal.renewFastPath(0, 0);
+  journal.renewFastPath(0, 0, 0);
   leader.link!.send(append(2));
   await scribe.frameCount(1);
   assert.equal(journal.sublog(CLUSTER_SUBLOG).tail.index, 1);
@@ -142,4 +173,47 @@ test('replies that make a quorum reach the leader in one turn of its event loop'
   for (const { scribe } of links) scribe.link!.send(reply(2));
   for (const { leader } of links) await leader.frameCount(2);
   assert.deepEqual(seen, [2, 2]);
+});
+
+test('frames that are sent together arrive whole and in order, also if the socket takes only a part', async (context) => {
+  const limits = { maxFrameBytes: 2 ** 20, maxOutboxBytes: 2 ** 26 };
+  const server = await Server.start(await selectTransport('auto', undefined, 'scribe'), limits);
+  context.after(() => server.listener.close());
+  const leader = await dial(await selectTransport('auto', undefined, 'worker'), server.address, limits);
+  const scribe = await server.next();
+  const noise = randomBytes(2 ** 20);
+  const framesOf = (count: number, bytes: number) =>
+    Array.from({ length: count }, (_, turn) => noise.subarray(turn, turn + (turn % 2 === 0 ? bytes : 10)));
+  // The first group needs several system calls, the second fills the socket, and the third waits behind it.
+  const groups = [framesOf(150, 200), framesOf(60, 10 ** 6), framesOf(3, 70_000)];
+  for (const frames of groups) SocketLink.sendTogether(leader.link!, frames);
+  const sent = groups.flat();
+  await scribe.frameCount(sent.length);
+  assert.ok(sent.every((frame, turn) => frame.equals(scribe.frames[turn]!)));
+});
+
+test('corked appends wait for the end of the cork, and no other message overtakes them', async (context) => {
+  const nodeOf = async (role: 'scribe' | 'worker', key: string) =>
+    new LinkNode({ transport: await selectTransport('auto', undefined, role), role, key });
+  const [scribe, worker] = [await nodeOf('scribe', 'aa'), await nodeOf('worker', 'bb')];
+  context.after(() => Promise.all([scribe.links.close(), worker.links.close()]));
+  worker.want(await scribe.listen());
+  await Promise.all([worker.untilCount('up', 1), scribe.untilCount('up', 1)]);
+  const [first, second, third, fourth] = [2, 3, 4, 5].map(
+    (index) => ({ ...decodeMessage(append(index)), incarnation: worker.identity.key }) as Message,
+  );
+  const sends = context.mock.method(SocketLink, 'sendTogether');
+  worker.links.cork();
+  for (const message of [first!, second!]) worker.links.sendAll([{ to: scribe.key, message }]);
+  assert.equal(sends.mock.callCount(), 0);
+  worker.links.uncork();
+  assert.equal(sends.mock.calls[0]!.arguments[1].length, 2);
+  worker.links.cork();
+  worker.links.sendAll([{ to: scribe.key, message: third! }]);
+  worker.links.send(scribe.key, fourth!);
+  await scribe.untilCount('message', 4);
+  const indexes = scribe.events.flatMap((event) =>
+    event.kind === 'message' && event.message.kind === 'append' ? event.message.prev.index + 1 : [],
+  );
+  assert.deepEqual(indexes, [2, 3, 4, 5]);
 });

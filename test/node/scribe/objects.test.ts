@@ -269,3 +269,12 @@ describe('a scribe that has lost its configuration', { concurrency: true }, () =
       assert.deepEqual([Buffer.from(result).toString(), again.status().state], ['3', 'ok']);
     });
 });
+
+test('rounds of repair that find nothing to do share their links to the other scribes', async (context) => {
+  const { mock } = context.mock.method(Peer.prototype, 'call');
+  await startRig(context, { scribes: 2 });
+  await until('two rounds on the same link', () => {
+    const links = mock.calls.filter((call) => call.arguments[0].kind === 'listObjects').map((call) => call.this);
+    return new Set(links).size < links.length || undefined;
+  });
+});

@@ -138,6 +138,13 @@ class Driven {
 
   /** Proposes `name` as a command. Resolves after the driver has had the chance to send a batch. */
   async propose(name: string): Promise<void> {
+    this.queue(name);
+    await new Promise((resolve) => setImmediate(resolve));
+    this.clock.advance(0);
+  }
+
+  /** Proposes `name` as a command, and returns within the same turn of the event loop. */
+  queue(name: string): void {
     const settle = (settlement: Settlement): void => {
       assert.ok(!this.settled.has(name), `${name} is settled twice`);
       this.settled.set(name, settlement);
@@ -146,8 +153,6 @@ class Driven {
     const write = (writer: EntryWriter): void => writer.append(command);
     const bytes = 4 + command.length;
     this.driver.propose({ count: 1, bytes, evenIfFull: false, timeoutMillis: 1_000, write, settle });
-    await new Promise((resolve) => setImmediate(resolve));
-    this.clock.advance(0);
   }
 
   #hear(name: string, message: Message): void {
@@ -181,6 +186,32 @@ test('a leader with eight batches in flight sends only full batches, up to its l
   };
   assert.equal(await inFlightAfter(12, 'small'), SMALL_BATCHES_IN_FLIGHT);
   assert.equal(await inFlightAfter(5, 'x'.repeat(1 << 16)), BATCHES_IN_FLIGHT);
+  driven.driver.stop();
+});
+
+test('a leader sends a full batch at once, and lets a small batch wait for the end of the turn', async () => {
+  const driven = new Driven(await startHost({ module: RECORDER }));
+  driven.lead();
+  driven.queue('x'.repeat(1 << 16));
+  assert.equal(driven.driver.batchesInFlight, 1);
+  driven.queue('small');
+  assert.equal(driven.driver.batchesInFlight, 1);
+  await driven.propose('joins the small one');
+  assert.equal(driven.driver.batchesInFlight, 2);
+  driven.driver.stop();
+});
+
+test('observers hear of a new role, but not of the steps of a write', async () => {
+  const driven = new Driven(await startHost({ module: RECORDER }));
+  const roles: string[] = [];
+  driven.driver.observe({ stepped: () => roles.push(driven.driver.core.role) });
+  driven.lead();
+  assert.ok(roles.splice(0).includes('leader'));
+  const stepped = driven.driver.nextStep();
+  await driven.propose('a write');
+  await stepped;
+  driven.acknowledge({ index: 2, term: 1 });
+  assert.deepEqual([driven.driver.core.commit, roles], [2, []]);
   driven.driver.stop();
 });
 

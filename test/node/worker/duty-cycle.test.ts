@@ -32,6 +32,18 @@ test('background work takes a fifth of the time while the worker serves calls', 
   assert.equal(await useItems(false, () => true), 5000);
 });
 
+test('a step of known duration earns a rest, less the time for which it has waited', async () => {
+  const rests: number[] = [];
+  const setTimer = (millis: number, callback: () => void): (() => void) => {
+    rests.push(millis);
+    callback();
+    return () => {};
+  };
+  const duty = new DutyCycle({ now: () => 0, setTimer }, { isUrgent: () => false, served: () => 0 });
+  for (const waitedMillis of [0, 5, 8, 100]) await duty.restAfter(2, waitedMillis);
+  assert.deepEqual(rests, [8, 3]);
+});
+
 test('urgent background work does not pause', async () => {
   assert.equal(await useItems(true, () => true), 1000);
 });

@@ -52,6 +52,18 @@ test('a caller that changes its list of commands while it waits gets the results
   await worker.propose(Buffer.from('three'), TIMEOUT);
 });
 
+test('an alarm is logged as an error while the worker runs, but not once the worker refuses calls', async (context) => {
+  const errors: string[] = [];
+  const logger = { ...silentLogger, error: (_: object, message: string) => void errors.push(message) };
+  const worker = await start(context, undefined, { logger });
+  const kind = { code: 'failing-mail', severity: 'bad', costs: 'mail waits', remedy: 'mend the relay' } as const;
+  worker.alarms.raise(kind, 'while running', { key: 'first' });
+  const stopped = worker.kill();
+  worker.alarms.raise(kind, 'while stopping', { key: 'second' });
+  await stopped;
+  assert.deepEqual(errors, ['while running']);
+});
+
 test('an invalid signal rejects the call instead of throwing synchronously', async (context) => {
   const worker = await start(context);
   const signal = new AbortController() as unknown as AbortSignal;

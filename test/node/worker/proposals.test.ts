@@ -52,7 +52,7 @@ test('each proposal of a batch gets its own results', () => {
   assert.equal(batch.count, 2);
   proposals.committed(batch, 0);
   const results = ['a', 'bb'].map((text) => ({ failed: false, bytes: Buffer.from(text) }));
-  proposals.applied(batch, encodeResults(results));
+  proposals.applied(batch, encodeResults(results), 0);
   assert.deepEqual([codes(first), codes(second)], [[10], [11]]);
   const [settlement] = second;
   assert.ok(settlement?.kind === 'applied');
@@ -81,7 +81,7 @@ test('C12 a truncated batch is executed if a later leader brings it back', () =>
   proposals.truncated(10);
   const again = foreign(3, 10); // the same entry, read back from a scribe
   proposals.committed(again, 0);
-  proposals.applied(again, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]));
+  proposals.applied(again, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]), 0);
   assert.deepEqual(codes(settled), [10]);
 });
 
@@ -95,7 +95,7 @@ test('C12 a leader elected again at the same index tells old and new proposals a
   propose(proposals, young);
   const batch = seal(proposals, 6, 10);
   proposals.committed(batch, 0);
-  proposals.applied(batch, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]));
+  proposals.applied(batch, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]), 0);
   assert.deepEqual([codes(old), codes(young)], [['SUPERSEDED'], [10]]);
 });
 
@@ -137,7 +137,7 @@ test('a proposal that is retried from within its own refusal stays queued for th
   assert.equal(proposals.waiting, 'some');
   const batch = seal(proposals, 3, 10);
   proposals.committed(batch, 0);
-  proposals.applied(batch, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]));
+  proposals.applied(batch, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]), 0);
   assert.deepEqual(codes(again), [10]);
 });
 
@@ -215,6 +215,7 @@ function round(proposals: Proposals, count: number, resultBytes = 0): number[] {
     proposals.applied(
       batch,
       encodeResults(new Array(batch.count).fill({ failed: false, bytes: Buffer.alloc(resultBytes) })),
+      0,
     );
   }
   return batches.map((batch) => batch.count);
@@ -311,7 +312,7 @@ function isReused({ isApplied = true, base = 1, isAllSent = true, linkEnds = fal
   const first = seal(1);
   if (linkEnds) memory.linkEnded();
   proposals.committed(first, 0);
-  if (isApplied) proposals.applied(first, encodeResults([{ failed: false, bytes: Buffer.alloc(0) }]));
+  if (isApplied) proposals.applied(first, encodeResults([{ failed: false, bytes: Buffer.alloc(0) }]), 0);
   memory.reclaim(base);
   return seal(2).bytes.buffer === first.bytes.buffer;
 }

@@ -47,3 +47,9 @@ test('a worker gives up if its state machine dies three times outside any comman
     /keeps crashing while it is not applying a command/,
   );
 });
+
+test('a halted worker of a shard advises a skip in that shard', () => {
+  const poison = new PoisonEntries('seats/3');
+  poison.stopBefore(7, 'it died');
+  assert.match(poison.unavailableReason?.message ?? '', /`scriptorium skip --index 7 --shard seats\/3`/);
+});

@@ -13,17 +13,17 @@ import { ask, seatCluster, sell } from './seat-cluster.ts';
 const MIB = 1024 * 1024;
 
 /**
- * Starts a leader that takes a snapshot of no seats, and then sells one seat. For each later snapshot, `stored` records
- * whether the state was rebuilt.
+ * Starts a leader that takes a snapshot of no seats if `hasSnapshot`, and then sells one seat. For each later snapshot,
+ * `stored` records whether the state was rebuilt.
  */
-async function leaderWithOneSeat(context: TestContext, options: SeatsOptions) {
+async function leaderWithOneSeat(context: TestContext, options: SeatsOptions, hasSnapshot = true) {
   const stored: boolean[] = [];
   const info = (fields: object): void => void ('isRebuilt' in fields && stored.push(fields.isRebuilt === true));
   const warnings: string[] = [];
   const warn = (_: object, message: string): void => void warnings.push(message);
   const { startWorker } = await seatCluster(context);
   const worker = await startWorker(options, { logger: { ...silentLogger, info, warn }, snapshotLogBytes: MIB });
-  await worker.takeSnapshot();
+  if (hasSnapshot) await worker.takeSnapshot();
   await sell(worker, '1A');
   const noSeat = Buffer.alloc(MIB / 2);
   const loadUntil = async (isDone: () => boolean): Promise<void> => {
@@ -61,10 +61,11 @@ describe('the snapshot of a small state under a heavy load', () => {
     assert.match(worker.status().snapshots.lastError ?? '', /answers a query of 0 bytes differently/);
   });
 
-  it('is rebuilt, without a restart of the worker, if the empty query is fatal', async (context) => {
-    const { worker, stored, loadUntil } = await leaderWithOneSeat(context, { diesOfEmptyQuery: true });
-    await loadUntil(() => stored.length > 0);
-    await until('the worker to serve', () => (worker.whyNotReady() === null ? true : undefined));
-    assert.deepEqual([stored[0], worker.metrics.restarts], [true, 0]);
-  });
+  for (const hasSnapshot of [true, false])
+    it(`is rebuilt, without a restart, if the empty query is fatal (${hasSnapshot ? 'later' : 'first'} snapshot)`, async (context) => {
+      const { worker, stored, loadUntil } = await leaderWithOneSeat(context, { diesOfEmptyQuery: true }, hasSnapshot);
+      await loadUntil(() => stored.length > 0);
+      await until('the worker to serve', () => (worker.whyNotReady() === null ? true : undefined));
+      assert.deepEqual([stored[0], worker.metrics.restarts], [true, 0]);
+    });
 });

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LOG_READER } from '../../../src/net/links/permission.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
-import type { Link, ListenOptions } from '../../../src/net/links/transport/transport.ts';
+import type { Link, ListenOptions, Transport } from '../../../src/net/links/transport/transport.ts';
 import { connectTo } from '../../../src/net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
@@ -34,7 +34,7 @@ function withOlderStatus(frame: Uint8Array): Uint8Array {
 async function olderBuilds(context: TestContext) {
   const older = { ports: new Set<number>(), ids: new Set<LinkIdentity['id']>() };
   const plain = await selectTransport('ws');
-  const listen = plain.listen.bind(plain);
+  const { listen } = plain;
   const accept = (options: ListenOptions, link: Link) => {
     const isOlder = older.ports.has(options.port);
     const send = link.send.bind(link);
@@ -51,9 +51,9 @@ async function olderBuilds(context: TestContext) {
       },
     };
   };
-  context.mock.method(Object.getPrototypeOf(plain), 'listen', (options: ListenOptions) =>
-    listen({ ...options, accept: (link) => accept(options, link) }),
-  );
+  context.mock.method(Object.getPrototypeOf(plain), 'listen', function (this: Transport, options: ListenOptions) {
+    return listen.call(this, { ...options, accept: (link) => accept(options, link) });
+  });
   return older;
 }
 

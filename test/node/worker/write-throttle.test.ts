@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
+import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { WriteThrottle } from '../../../src/node/worker/proposals/write-throttle.ts';
 import { SnapshotScheduler } from '../../../src/node/worker/snapshots/scheduler.ts';
@@ -60,12 +61,16 @@ describe('the snapshot scheduler', () => {
   /** Fakes a leader that has no snapshot. A snapshot that the scheduler orders never finishes. */
   function lead(context: TestContext) {
     context.mock.timers.enable({ apis: ['setTimeout'] });
+    context.mock.method(systemClock, 'setTimer', (millis: number, callback: () => void) => {
+      const timer = setTimeout(callback, millis);
+      return () => clearTimeout(timer);
+    });
     const limit = context.mock.fn();
     const order = context.mock.fn(() => new Promise(() => {}));
     const core = { role: 'leader', missingEntry: null, commit: 0, tail: { index: 0 } };
     const driver = { core, committedBytes: 0, tally: { replayBytes: 0 }, throttle: { limit } };
     const around = { peers: { scribes: async () => [] }, members: {}, alarms: new Alarms(silentLogger) };
-    const snapshots = { status: { failures: 0, logBytes: BOUND }, order };
+    const snapshots = { status: { failures: 0, logBytes: BOUND }, takeSmall: async () => null, order };
     const scheduler = new SnapshotScheduler({ driver, host: { copy: null }, ...around } as never, snapshots as never);
     context.after(() => scheduler.stop());
     const commit = async (kind: 'outOfLineValues' | 'commands', bytes: number): Promise<void> => {

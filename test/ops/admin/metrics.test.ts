@@ -7,14 +7,16 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { logsMetrics, logsStatus, updateLogsAlarms } from '../../../src/apps/logs/server/status.ts';
 import { httpMetrics } from '../../../src/apps/streams/http/port.ts';
+import { CommandMetrics } from '../../../src/apps/typed/telemetry/command-metrics.ts';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { Durations } from '../../../src/base/durations.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import { histogram } from '../../../src/net/status/histogram.ts';
 import { gauge } from '../../../src/net/status/services.ts';
 import { ScribeMetrics } from '../../../src/node/scribe/metrics.ts';
 import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
-import { histogram, merged } from '../../../src/ops/admin/exposition.ts';
-import { processMetrics, scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
+import { merged } from '../../../src/ops/admin/exposition.ts';
+import { processMetrics, quotaMetrics, scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
 import { expositionOf } from '../../../src/ops/admin/pages.ts';
 import { archiveMetrics } from '../../../src/ops/archive/service/status.ts';
 import { checkHealth } from '../../../src/ops/operator/health/checker.ts';
@@ -43,17 +45,21 @@ function print(): Promise<string> {
     ...{ bufferedBytes: 0, unsentBytes: 0, slowClients: 0 },
   });
   const services = { logs: logsStatus(logs) };
+  const bounds = [{ name: 'mail', counts: 'mails', used: 3, limit: 10, whenFull: 'mail waits', remedy: 'send it' }];
   const alarms = new Alarms(silentLogger);
   updateLogsAlarms(alarms, logs, true);
+  const commands = new CommandMetrics();
+  commands.of('hold').counts[0] = 1;
+  commands.of('hold').durations.record(900);
   const worker = workerMetrics(
-    madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, services }),
+    madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, services, bounds }),
     record,
     { endsMillis: 9000 },
     { failureTolerance: 1, raised: checkHealth({ cluster: madeUpCluster({ quorum: false }) }), kinds: alarms.kinds },
-    [...logsMetrics(logs, 0), ...archiveMetrics(undefined), ...http],
+    [...logsMetrics(logs), ...archiveMetrics(undefined), ...http, ...commands.counters(), ...commands.histograms()],
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics(new ManualClock(), silentLogger), null);
-  return expositionOf(merged(processMetrics(), worker, scribe));
+  return expositionOf(merged(processMetrics(), worker, scribe, quotaMetrics(madeUpScribe({}))));
 }
 
 const printed = await print();

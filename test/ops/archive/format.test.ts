@@ -28,7 +28,7 @@ async function putSamples(archive: Archive): Promise<void> {
   await archive.putBundle(HASH, BUNDLE);
   await archive.putDataBlob(7, [Buffer.from('rec'), Buffer.from('ords')]);
   await archive.putSegment(SEGMENT);
-  await archive.putSnapshot({ snapshot, dataBlobs: DATA_BLOBS }, blocks());
+  await archive.putSnapshot({ snapshot, dataBlobs: DATA_BLOBS }, blocks);
 }
 
 async function checkSamples(archive: Archive): Promise<void> {
@@ -199,10 +199,10 @@ test('a snapshot is listed only while the archive has all of its parts', async (
     blocks.toReversed(),
     [...blocks, ...blocks],
   ]) {
-    await assert.rejects(archive.putSnapshot(head, sourceOf({}, wrong).blocks()), { code: 'BAD_SNAPSHOT' });
+    await assert.rejects(archive.putSnapshot(head, sourceOf({}, wrong).blocks), { code: 'BAD_SNAPSHOT' });
     assert.deepEqual((await listingOf(archive)).snapshots, []);
   }
-  const name = await archive.putSnapshot(head, source.blocks());
+  const name = await archive.putSnapshot(head, source.blocks);
   assert.deepEqual([name.parts, (await listingOf(archive)).snapshots], [3, [name]]);
   const read = await archive.getSnapshot(name);
   assert.deepEqual(await allOf(read), Buffer.concat(blocks));

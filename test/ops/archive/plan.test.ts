@@ -162,7 +162,7 @@ test('retention never deletes what a restore still needs, wherever it is interru
         .filter(({ millis }) => millis <= sinceMillis)
         .sort((one, other) => other.index - one.index);
       if (name === undefined) return;
-      const base = { name, dataBlobs: { through: name.index, live: liveAt(name.index) } };
+      const base = { name, dataBlobs: { through: name.index, live: liveAt(name.index) }, chunks: [] };
       const gone = new Set<string>();
       const left = (): Restorable => ({
         segments: whole.segments.filter((one) => !gone.has(segmentKey(one))),
@@ -207,10 +207,7 @@ async function fill(archive: Archive) {
       timestampMillis: millisOfDay(index),
       configuration,
     });
-    return archive.putSnapshot(
-      { snapshot, dataBlobs: { through: 1 + index / 10, live: [1, 1 + index / 10] } },
-      blocks(),
-    );
+    return archive.putSnapshot({ snapshot, dataBlobs: { through: 1 + index / 10, live: [1, 1 + index / 10] } }, blocks);
   };
   return [await put(10), await put(20), await put(30)] as const;
 }
@@ -243,7 +240,7 @@ test('verification reports the loss of the oldest objects, but not their deletio
   await archive.delete([names().find((key) => key.startsWith('log/'))!, snapshotKey(first)]);
   assert.deepEqual(await losses(), ['snapshot of entry 10', 'beginning of the log']);
   await fill(archive);
-  const base = { name: second, dataBlobs: (await archive.getSnapshot(second)).dataBlobs };
+  const base = { name: second, dataBlobs: (await archive.getSnapshot(second)).dataBlobs, chunks: [] };
   for await (const keys of replacedBy(archive.lister().objects, base, nowMillis))
     for (const key of keys) {
       await archive.delete([key]);

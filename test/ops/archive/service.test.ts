@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../../src/core/types.ts';
-import { WaitingCatalogs } from '../../../src/node/scribe/blobs/data-blob-keeper.ts';
+import { WaitingCatalogs } from '../../../src/node/scribe/blobs/data-blob-retention.ts';
 import { DataBlobTable } from '../../../src/ops/archive/service/prerequisites.ts';
 import { Tail } from '../../../src/ops/archive/service/tail.ts';
 import { encodeBatch } from '../../../src/wire/batch/batch.ts';

@@ -42,6 +42,30 @@ const BILLS = {
   'tokens.json': formatTokenFile([]),
 };
 
+test("the bounds of a service and of a state machine show in the worker's status and in `check`", async (context) => {
+  const rig = await startRig(context);
+  const bound = { counts: 'mails', limit: 10, whenFull: 'mail waits', remedy: 'send it' };
+  const home = writeTree({
+    'inbox.mjs': `let used = 0;
+      export default () => ({
+        apply([count]) { used = count; }, read: (query) => query,
+        measureBounds: () => [{ ...${JSON.stringify(bound)}, name: 'inbox', used: used === 99 ? 'many' : used }],
+      });`,
+  });
+  const outbox: ServiceFactory = () => ({ measureBounds: () => [{ ...bound, name: 'outbox', used: 7 }] });
+  const machine = { module: pathToFileURL(join(home, 'inbox.mjs')) };
+  const worker = await rig.startWorker('w', { machine, services: { outbox } });
+  await worker.propose(Uint8Array.of(10), LONG);
+  const contacts = { ...rig.contacts, workers: [worker.address] };
+  assert.equal((await finds(contacts, 'filling-bound')).message, 'outbox: 7 of 10 mails are used (70 %)');
+  const { subject, costs } = await finds(contacts, 'full-bound');
+  assert.deepEqual([subject, costs], ['the cluster', 'mail waits']);
+  assert.equal(worker.status().bounds?.find(({ name }) => name === 'inbox')?.used, 10);
+
+  await worker.propose(Uint8Array.of(99), LONG);
+  assert.match(`${(await finds(contacts, 'failing-job')).detail}`, /measureBounds.*used/);
+});
+
 test('alarms for a failed timer, a stopped group and a lost token file last until they are fixed', async (context) => {
   const rig = await startRig(context);
   const home = writeTree(BILLS);

@@ -2,6 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { pause } from '../../../src/base/clock.ts';
+import { ORIGIN } from '../../../src/core/types.ts';
+import { readClusterLog } from '../../../src/net/rpc/log-reader.ts';
 import { listSnapshots, readSnapshot } from '../../../src/net/rpc/snapshots.ts';
 import { type CommittedOptions, committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
 import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
@@ -89,4 +92,29 @@ test('a scribe keeps a snapshot that is being read, although newer snapshots rep
   assert.deepEqual(scribe.status().logStart, last.id);
   const listed = await listSnapshots(where, where.scribes);
   assert.deepEqual(listed.at(-1)?.snapshot.id, first.id);
+});
+
+test('entries are not reported as gone while a quorum of the scribes is silent', async (context) => {
+  const rig = await startRig(context, { scribes: 3 });
+  const { clusterId, scribes } = rig.contacts;
+  const [compacted, other, complete] = rig.scribes;
+  const worker = await rig.startWorker('w1', { machine: MACHINE });
+  const { index } = await worker.propose(Buffer.from('a'), { deadlineMillis: 600_000 });
+  await until('the commit', () => complete!.status().commitIndex >= index || undefined);
+  await complete!.stop();
+  await worker.takeSnapshot({ compact: true });
+  await until('the compaction', () => [compacted, other].every((it) => it!.status().logStart.index > 0) || undefined);
+  await worker.stop();
+  const feed = (live: boolean) => committedCommands({ clusterId, scribes, from: index, live }).next();
+  await assert.rejects(feed(true), { code: 'RANGE_GONE' }, 'one silent scribe does not hold a reader up');
+
+  await other!.stop();
+  await assert.rejects(feed(false), { code: 'UNREACHABLE', message: /may have them/ });
+  const reader = readClusterLog({ clusterId }, scribes, ORIGIN, { until: Number.POSITIVE_INFINITY });
+  const first = reader.next();
+  // No event shows that the reader keeps waiting. This pause is longer than its wait for a silent minority.
+  await Promise.race([first, pause(2500)]);
+  await rig.startScribe(2);
+  assert.equal((await first).value?.firstIndex, 1);
+  await reader.return();
 });

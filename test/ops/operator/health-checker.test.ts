@@ -5,6 +5,7 @@ import { describe, test } from 'node:test';
 import { type LogsStatus, updateLogsAlarms } from '../../../src/apps/logs/server/status.ts';
 import { FAILED_REQUEST } from '../../../src/apps/streams/http/calls.ts';
 import { ENDING_HTTP_CERTIFICATE } from '../../../src/apps/streams/http/port.ts';
+import { newSourceState, type SourceState, updateDeliveryAlarms } from '../../../src/apps/typed/deliveries/status.ts';
 import { updateRollbackAlarm } from '../../../src/apps/typed/rollback/service.ts';
 import { type TimersStatus, updateTimersAlarms } from '../../../src/apps/typed/timers/status.ts';
 import { type AlarmKind, Alarms } from '../../../src/base/alarms/alarms.ts';
@@ -27,9 +28,10 @@ import { OTHER_HISTORY } from '../../../src/ops/archive/service/writer-lock.ts';
 import { checkHealth, healthOf } from '../../../src/ops/operator/health/checker.ts';
 import type { ClusterFacts } from '../../../src/ops/operator/health/facts.ts';
 import { DERIVED_ALARMS } from '../../../src/ops/operator/health/kinds.ts';
+import { describeVersions } from '../../../src/ops/operator/health/protocols.ts';
 import { describeServices } from '../../../src/ops/operator/health/services.ts';
 import { persistentAlarms } from '../../../src/ops/operator/monitor/check.ts';
-import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
+import type { BrokenLink, ClusterStatus, ShardStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../../harness/made-up-status.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
@@ -159,6 +161,15 @@ const MEBIBYTE = 2 ** 20;
 const bounded = { snapshots: { lastError: null, failures: 0, logBytes: 4 * MEBIBYTE } };
 const logsOf = (...mebibytes: readonly number[]) =>
   ['a', 'b', 'c'].map((id, at) => scribe(id, { logBytesSinceSnapshot: mebibytes[at]! * MEBIBYTE }));
+const UPGRADED = host({ readsChunks: true });
+const holding = (scribeId: string, index: number, given: Partial<ScribeStatus> = {}): ScribeStatus =>
+  scribe(scribeId, { snapshot: { index, term: 1, machine: 'bank', bytes: 9 * MEBIBYTE }, ...UPGRADED, ...given });
+/** The learner had to write the snapshot at entry 40 in full. */
+const unchunked = (...scribes: ClusterStatus['scribes']): Planted => ({
+  scribes,
+  w1: UPGRADED,
+  w2: { ...UPGRADED, snapshots: { ...LEARNER.snapshots, unchunkedIndex: 40 } },
+});
 const alone = (detail: string, ageMillis: number): Planted => ({
   workers: [
     { ...LEADER, history: { ...LEADER.history, events: [{ kind: 'lost', who: 'x', term: 0, detail, ageMillis }] } },
@@ -189,6 +200,8 @@ const raised = (kind: AlarmKind, message: string) => raising((alarms) => alarms.
 const withArchive = (archive: ArchiveStatus) => raising((alarms) => updateArchiveAlarms(alarms, archive));
 const withLogs = (logs: LogsStatus) => raising((alarms) => updateLogsAlarms(alarms, logs, true));
 const withTimers = (timers: TimersStatus) => raising((alarms) => updateTimersAlarms(alarms, timers, true));
+const withDelivery = (state: Partial<SourceState>) =>
+  raising((alarms) => updateDeliveryAlarms(alarms, [{ ...newSourceState('seats/3:held'), ...state }], NOW));
 const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
 const PROGRESS = { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null };
 const SCRUB = { passed: 0, repaired: 0, damaged: 0, missing: 0, lostDataBlobs: 0, fault: 'quoted' };
@@ -205,6 +218,7 @@ const consuming = (more: object): Planted => ({
 const SOUND_SERVICES = new Alarms(silentLogger);
 updateLogsAlarms(SOUND_SERVICES, LOGS, true);
 updateTimersAlarms(SOUND_SERVICES, TIMERS, true);
+updateDeliveryAlarms(SOUND_SERVICES, [], NOW);
 updateRollbackAlarm(SOUND_SERVICES, [], true);
 updateArchiveAlarms(SOUND_SERVICES, { ...ARCHIVE, progress: PROGRESS });
 /** The kinds of alarms that a server raises itself when an event occurs. */
@@ -225,7 +239,92 @@ const ALL_ALARMS = {
 const FAILING = raised(FAILED_SERVICE, 'the service mail is failing').alarms[0]!;
 
 /** Each row has a name, the planted fault, and the code, subject and message of the expected alarm. */
+/** A shard of the machine `seats` with a quota of 100 MiB, on the servers of shard 0. */
+const seats = (position: number, planted: Planted = {}, given: Partial<ShardStatus> = {}): ShardStatus => ({
+  label: `seats/${position}`,
+  machine: 'seats',
+  usedBytes: 2 ** 20,
+  quotaBytes: 100 * 2 ** 20,
+  status: factsWith(planted).cluster,
+  ...given,
+});
+const secondShard = (planted: Planted, given: Partial<ShardStatus> = {}): Planted => ({
+  shards: [seats(0), seats(1, planted, given)],
+});
+const WITH_OLD_DISK = {
+  index: 1,
+  scribes: madeUpCluster({}).configuration!.scribes.with(2, {
+    scribeId: 'c',
+    storageUuid: 'dead'.repeat(8),
+    address: 'c:1',
+  }),
+};
+
 const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = [
+  [
+    'a shard without a leader',
+    secondShard({ w1: { role: 'learner' } }),
+    'no-leader',
+    'shard seats/1',
+    /no worker leads/,
+  ],
+  [
+    'a shard without a worker',
+    secondShard({ workers: [] }),
+    'shard-without-worker',
+    'shard seats/1',
+    /no running worker/,
+  ],
+  [
+    'a machine that no worker was given',
+    { shards: [0, 1].map((position) => seats(position, { workers: [] })) },
+    'machine-without-worker',
+    'machine seats',
+    /no running worker/,
+  ],
+  [
+    'a shard that has missed the replacement of a disk',
+    secondShard({ configuration: WITH_OLD_DISK }),
+    'lagging-members',
+    'shard seats/1',
+    /^it lacks the voter c \(disk 632020\), and it still counts on c \(disk deadde\)$/,
+  ],
+  [
+    'a leader without an item of `receives`',
+    secondShard({ w2: { services: { deliveries: { stats: { receives: ['shop:sold'] } } } } }),
+    'missing-receives',
+    'shard seats/1',
+    /w1 was started without shop:sold/,
+  ],
+  ['a filling quota', secondShard({}, { usedBytes: 70 * 2 ** 20 }), 'filling-quota', 'shard seats/1', /\(70 %\)/],
+  [
+    'damage in one shard',
+    secondShard({ b: { damaged: [{ from: 3, to: 4 }] } }),
+    'damaged-log',
+    'scribe b in shard seats/1',
+    /cannot read 1 parts/,
+  ],
+  [
+    'a scribe that is silent in one shard only',
+    secondShard({ ...silentB(null), ...unlinked }),
+    'silent-server',
+    'scribe b in shard seats/1',
+    /ECONNREFUSED/,
+  ],
+  [
+    'a scribe that is silent in all shards',
+    { ...silentB(null), ...unlinked, shards: [0, 1].map((at) => seats(at, { ...silentB(null), ...unlinked })) },
+    'silent-server',
+    'scribe b',
+    /ECONNREFUSED/,
+  ],
+  [
+    'little space on the disk of all shards',
+    { b: { freeBytes: 2 ** 20 }, ...secondShard({ b: { freeBytes: 2 ** 20 } }) },
+    'little-space',
+    'disk of scribe b',
+    /are free/,
+  ],
   [
     'a slow disk',
     { times: { b: { p50Micros: 64_000, maxMicros: 90_000 } } },
@@ -302,6 +401,20 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'mixed-protocols',
     'the cluster',
     /a 18, b 18, c 18, w1 18.*a downgrade to protocol 18 is possible/,
+  ],
+  [
+    'an upgrade that is half done, and that a snapshot in chunks has made final',
+    { w2: host({ protocol: 19 }), b: objects({ hasChunkedSnapshot: true }) },
+    'mixed-protocols',
+    'the cluster',
+    /w1 18\); a snapshot is stored in chunks, so a downgrade .* is not possible$/,
+  ],
+  [
+    'an old scribe that makes snapshots be written in full',
+    unchunked(holding('a', 40), holding('b', 40, host({})), holding('c', 40)),
+    'unchunked-snapshots',
+    'the cluster',
+    /entry 40 was written in full.*: scribe b cannot read chunks$/,
   ],
   ['a wrong address of a scribe', silentB('b:2'), 'wrong-address', 'scribe b', /is at b:2, but is expected at b:1/],
   [
@@ -496,6 +609,20 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
         /it/,
       ] as const,
   ),
+  [
+    'a stuck delivery',
+    { w1: withDelivery({ stuckAt: 7 }) },
+    'stuck-delivery',
+    'the cluster',
+    /seats\/3:held .* event 7/,
+  ],
+  [
+    'a late delivery',
+    { w1: withDelivery({ behindSinceMillis: NOW - 40_000 }) },
+    'late-delivery',
+    'the cluster',
+    /late by 40/,
+  ],
   ['failed timers', { w1: withTimers({ ...TIMERS, unresolved: 2 }) }, 'failed-timers', 'the cluster', /2 timers/],
   [
     'calls that a rollback would lose',
@@ -576,6 +703,27 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'changing-secret',
     'the cluster',
     /^no leader has signed/,
+  ],
+  [
+    'a client that uses the previous secret in one shard only',
+    { ...CHANGED, shards: [seats(0, { ...CHANGED, w2: withSecrets(['new', 'old'], ['client app']) })] },
+    'changing-secret',
+    'the cluster',
+    /^the previous secret is used by client app$/,
+  ],
+  [
+    'code of a shard that is signed only under the previous secret',
+    { ...CHANGED, shards: [seats(0, CHANGED), seats(1, { ...CHANGED, w1: withSecrets(['new', 'old']) })] },
+    'changing-secret',
+    'the cluster',
+    /^no leader has signed the stored code of seats\/1 /,
+  ],
+  [
+    'a previous secret that nothing needs in a cluster with only named machines',
+    { ...CHANGED, w1: { ...withSecrets(['new', 'old']), isIdle: true }, shards: [seats(0, CHANGED)] },
+    'droppable-secret',
+    'the cluster',
+    /accepted by scribe a, scribe b, scribe c, worker w1$/,
   ],
   ['a previous secret that nothing needs', CHANGED, 'droppable-secret', 'the cluster', /accepted by scribe a, .* w1$/],
   ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-data-blob', 'scribe b', /is missing 2 data blobs/],
@@ -731,6 +879,26 @@ describe('the health checker', () => {
     assert.deepEqual(checkHealth(factsWith({ w2 })), []);
   });
 
+  test("adds --shard to the commands that a shard's alarm advises", () => {
+    const remedy = 'mend `snapshot`, and run `timers drop`, `snapshot take --shard` or `machines quota`';
+    const [found] = checkHealth(factsWith(secondShard({ b: { alarms: [{ ...FAILING, remedy }] } })));
+    assert.equal(
+      found?.remedy,
+      'mend `snapshot`, and run `timers drop --shard seats/1`, `snapshot take --shard seats/1` or `machines quota`',
+    );
+  });
+
+  test('reports once, and in its shard, an alarm that a scribe lists for both a shard and shard 0', () => {
+    const b = {
+      alarms: [{ ...FAILING, code: 'full-quota', subject: 'scribe b', message: 'shard seats/1: it is full' }],
+    };
+    const found = checkHealth(factsWith({ b, ...secondShard({ b, quorum: false }, { usedBytes: 99 * 2 ** 20 }) }));
+    assert.deepEqual(
+      found.map(({ code, subject, shard, message }) => [code, subject, shard, message]),
+      [['full-quota', 'scribe b in shard seats/1', 'seats/1', 'it is full']],
+    );
+  });
+
   test('leaves out the malformed status of a service, but not one with the fields of a later version', () => {
     const mail = { stats: { sent: 3, by: {} }, later: 1 };
     const malformed = [null, 'text', { lines: 'text' }, { tables: [{}] }];
@@ -782,6 +950,25 @@ describe('the health checker', () => {
   test('does not call a previous secret droppable while a server is silent', () => {
     const codes = checkHealth(factsWith({ ...CHANGED, unreachableWorkers: ['w3:1'] })).map(({ code }) => code);
     assert.deepEqual(codes, ['silent-server', 'changing-secret']);
+  });
+
+  test('blames a silent scribe for a snapshot in full only while the next snapshot would be in full too', () => {
+    const silent = silentB(null).scribes![1]!;
+    const causeWith = (...scribes: ClusterStatus['scribes']) =>
+      checkHealth(factsWith(unchunked(...scribes))).find(({ code }) => code === 'unchunked-snapshots')?.message;
+    assert.match(causeWith(holding('a', 40), silent, holding('c', 40)) ?? '', /: scribe b does not answer/);
+    assert.equal(causeWith(holding('a', 40), holding('b', 40), holding('c', 40)), undefined);
+    assert.equal(causeWith(holding('a', 50), silent, holding('c', 50)), undefined);
+    const chunked = objects({ hasChunkedSnapshot: true });
+    assert.equal(causeWith(holding('a', 40, chunked), silent, holding('c', 40)), undefined);
+  });
+
+  test('does not call a downgrade possible while the silent scribes might hold a snapshot in chunks', () => {
+    const silent = silentB(null).scribes![1]!;
+    const lastLineWith = (...scribes: ClusterStatus['scribes']) =>
+      describeVersions(factsWith({ scribes, w2: host({ protocol: 19 }) })).at(-1)!;
+    assert.match(lastLineWith(scribe('a'), silent, scribe('c')), /^a downgrade to protocol 18 is possible/);
+    assert.match(lastLineWith(scribe('a'), silent, { ...silent, scribeId: 'c' }), /^it is not known/);
   });
 
   test("blames this machine's clock if all servers' clocks agree", () => {

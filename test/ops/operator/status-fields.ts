@@ -7,19 +7,21 @@ import { ROOT } from '../../harness/root.ts';
 const STATS: Readonly<Record<string, string>> = {
   ArchiveProgress: 'index scrub snapshotIndex',
   ArchiveStatus: 'progress',
-  GroupStats: 'log name',
+  GroupStats: 'log name waiting',
   GroupStatus: 'deadLetters floor lag pending',
   HistoryStatus: 'activity events runsMillis',
-  HostStatus: 'cores cpu kernel memoryBytes name node wallMillis',
+  HostStatus: 'cores cpu kernel memoryBytes name node readsChunks wallMillis',
   LinksStatus: 'accepted nativeUnavailableReason notNativeWith refusals transport',
   LogStats: 'bytes name records recordsPerSecond',
   LogsStatus: 'busiest bytes count groups largest storage',
+  NativeReadStats: 'diskReads memoryBytes passedRequests replies replyBytes',
   NodeStatus: 'scribe worker',
-  ObjectsStatus: 'bytes held repaired',
-  DataBlobsStatus: 'bytes excessBytes held repaired spareBytes',
+  ObjectsStatus: 'bytes hasChunkedSnapshot held repaired',
+  DataBlobsStatus: 'bytes excessBytes held nativeReads repaired spareBytes',
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis
     history host isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects dataBlobs
-    delisted peers receivedBytes repaired scribeId snapshot storageUuid tail term workers writeMode written zone`,
+    delisted hasWorker peers receivedBytes repaired scribeId snapshot storageUuid tail term workers writeMode written zone
+    cluster shard shards`,
   ScrubStats: 'passed repaired',
   SettingsStatus: 'kept override settings',
   SnapshotsStatus: 'logBytes',
@@ -28,7 +30,7 @@ const STATS: Readonly<Record<string, string>> = {
   TimerStats: 'nextMillis pending',
   WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
     electionTimeoutMillis engine machineSettings
-    heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones
+    isIdle shard heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones
     peers sessions settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };
 
@@ -45,14 +47,19 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'LinksStatus.violations': 'faulty-peer',
   'LinksStatus.wanted': 'cut-link',
   'NodeStatus.notReady': 'silent-server',
+  'NodeStatus.shards': 'worker-not-ready',
+  'NativeReadStats.abortedLinks': 'stalled-readers',
   'ObjectsStatus.lastError': 'failing-repair',
   'DataBlobsStatus.lastError': 'failing-repair',
+  'ScribeStatus.quota': 'full-quota',
   'ScribeStatus.notReady': 'lagging-scribe',
   'ScrubStats.fault': 'damaged-archive',
   'SnapshotsStatus.failures': 'failing-snapshots',
+  'SnapshotsStatus.unchunkedIndex': 'unchunked-snapshots',
   'TimerStats.failed': 'failed-timers',
   'TimerStats.lastFailure': 'failed-timers',
   'TimersStatus.firingError': 'failing-job',
+  'WorkerStatus.bounds': 'filling-bound',
   'WorkerStatus.isCodeSigned': 'changing-secret',
 };
 

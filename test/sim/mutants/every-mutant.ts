@@ -194,7 +194,7 @@ const SPACE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'node/scribe/space-queue.js',
-        find: 'if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace)',
+        find: 'if (this.#skipping && !mayUseHeadroom && (isAtQuota || this.#journal.stats().noSpace))',
         replace: 'if (this.#skipping)',
       },
     ],

@@ -27,6 +27,8 @@ export const withoutAssertions = (patches: readonly Patch[]): readonly Patch[] =
 /** The files that the cores and their drivers need. Apart from each other, they import only the addon. */
 const COPIED = [
   'core',
+  'base/bytes.js',
+  'base/causes.js',
   'base/changes.js',
   'base/clock.js',
   'base/errors.js',
@@ -34,6 +36,7 @@ const COPIED = [
   'base/event-queue.js',
   'base/keep-shape.js',
   'base/shortage.js',
+  'base/unpinned.js',
   'base/wake-timer.js',
   'node/machine/code.js',
   'node/machine/tasks.js',
@@ -51,6 +54,8 @@ async function loadChanged(change: (folder: string) => void): Promise<Cores> {
   writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
   mkdirSync(join(folder, 'base', 'addon'));
   writeFileSync(join(folder, 'base', 'addon', 'addon.js'), `export * from '${ADDON.href}';`);
+  const portable = `import '${ADDON.href}'; export * from '${new URL('portable.js', ADDON).href}';`;
+  writeFileSync(join(folder, 'base', 'addon', 'portable.js'), portable);
   change(folder);
   const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, file)).href);
   const files = ['core/scribe/core.js', 'core/worker/core.js', 'node/scribe/driver.js', 'node/worker/driver.js'];

@@ -54,11 +54,9 @@ export async function slowNewcomer(world: World): Promise<void> {
 /** Returns a function that writes one more data blob to the first three scribes, and resolves with its id. */
 function dataBlobWriter({ cluster }: Stage): (bytes: number) => Promise<number> {
   const { contacts } = cluster;
-  const store = cluster.operator.load('net/rpc/data-blobs.js').openDataBlobStore(
-    contacts,
-    () => ({ ...contacts, quorum: 2 }),
-    () => Promise.reject(new Error('only a leader has a plan logged')),
-  );
+  const store = cluster.operator
+    .load('net/rpc/data-blobs.js')
+    .openDataBlobStore(contacts, () => ({ ...contacts, quorum: 2 }));
   let last = 0;
   return async (bytes) => {
     const id = ++last;

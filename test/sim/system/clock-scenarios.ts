@@ -245,7 +245,7 @@ export const CLOCK_MUTANTS: readonly SystemMutant[] = [
     scenario: 'clocks',
     caughtBy: 'log-time-behind',
     seed: 1,
-    patches: [{ file: 'node/scribe/log.js', find: 'this.#timeSignal.tell(from)', replace: 'void 0' }],
+    patches: [{ file: 'node/scribe/log.js', find: 'this.#host.timeSignal.tell(this.#links, from)', replace: 'void 0' }],
   },
   {
     name: 'a scribe does not notice that its clock was set',

@@ -43,6 +43,8 @@ export class Cluster {
   readonly world: World;
   /** The prefix of the cluster's process names. It is empty, or ends with a slash (see edges/network.ts). */
   readonly site: string;
+  /** The shard that `workers` serve, and that clients and contacts address (see `forShard`). */
+  readonly shard: number = 0;
   readonly scribes: Scribe[];
   readonly workers: Worker[];
   /** The process from which the scenario acts. */
@@ -63,12 +65,25 @@ export class Cluster {
     this.file = this.newFile();
   }
 
-  get scribeContacts(): Pick<Contacts, 'clusterId' | 'scribes'> {
-    return { clusterId: this.file.clusterId, scribes: this.scribes.map(addressOf) };
+  get scribeContacts(): Pick<Contacts, 'clusterId' | 'scribes' | 'shard'> {
+    return { clusterId: this.file.clusterId, scribes: this.scribes.map(addressOf), ...this.#ofShard };
   }
 
   get contacts(): Contacts {
     return { ...this.scribeContacts, workers: [] };
+  }
+
+  get #ofShard(): { readonly shard?: number } {
+    return this.shard === 0 ? {} : { shard: this.shard };
+  }
+
+  /** Returns the same cluster as another shard sees it: with the same scribes, but with workers of its own. */
+  forShard(shard: number, workers: number): Cluster {
+    const { scribes, operator, file, scribeOptions } = this;
+    return Object.assign(new Cluster(this.world, this.image, 0, scribes.length, this.site), {
+      ...{ shard, scribes, operator, file, scribeOptions },
+      workers: servers<WorkerNode>(`shard${shard}w`, 7201 + 100 * shard, workers),
+    });
   }
 
   newFile(): ClusterFile {
@@ -154,7 +169,9 @@ export class Cluster {
   /** Connects a client in the given process, or in a new process with the given name. */
   connect(owner: Process | string): Promise<Client> {
     const process = typeof owner === 'string' ? new Process(this.world, this.site + owner) : owner;
-    return process.load('node/client/client.js').Client.connect({ workers: this.workers.map(addressOf) });
+    return process
+      .load('node/client/client.js')
+      .Client.connect({ workers: this.workers.map(addressOf), ...this.#ofShard });
   }
 
   /** Returns the codes of the alarms that `status`, `check` and the dashboard would show. */

@@ -332,8 +332,8 @@ export const EPOCH_MUTANTS: readonly SystemMutant[] = [
     patches: [
       {
         file: TABLE,
-        find: 'log.epochs = epochsBefore',
-        replace: 'if (log.epochs.at(-1)?.firstIndex !== firstIndex) log.epochs = epochsBefore',
+        find: 'this.#change(log, { epochs: epochsBefore',
+        replace: 'if (log.epochs.at(-1)?.firstIndex !== firstIndex) this.#change(log, { epochs: epochsBefore',
       },
     ],
   },

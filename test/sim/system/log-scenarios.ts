@@ -219,8 +219,8 @@ const BULK = { logs: ['a', 'b', 'c'], records: 40, recordBytes: 15 * KIBIBYTE };
 const bulkRecord = (log: string, index: number): Buffer => Buffer.alloc(BULK.recordBytes, `${log}#${index};`);
 
 /**
- * A worker must send each large record only once to each scribe, and not to readers, who fetch it from the scribes.
- * Neither rot nor a firewall in front of the scribes may change what a reader gets.
+ * A worker must send each record at most three times to each scribe, and not to readers, who fetch it from the
+ * scribes. Neither rot nor a firewall in front of the scribes may change what a reader gets.
  */
 export async function bulkLogs(world: World): Promise<void> {
   const random = world.random.fork();
@@ -253,7 +253,8 @@ export async function bulkLogs(world: World): Promise<void> {
   };
   await readAs('reader');
   demandSentTo('reader', 0.05);
-  for (const { name } of cluster.scribes) demandSentTo(name, 1.1);
+  // A scribe gets each record in the log, when it is flushed, and when its extent is merged.
+  for (const { name } of cluster.scribes) demandSentTo(name, 3.1);
   rotDataBlobs({ world, random, cluster });
   await readAs('unlucky');
   for (const { name } of cluster.scribes) world.network.part(name, 'outsider');

@@ -1,16 +1,23 @@
 /** The mutants of the whole-system simulation: bugs in the code around the log, at least one for each guarantee. */
 
 import type { Patch } from '../mutants/patched-core.ts';
+import { BURST_MUTANTS } from './burst-scenario.ts';
 import { CATCH_UP_MUTANTS } from './catch-up-scenarios.ts';
+import { CHUNK_MUTANTS } from './chunk-scenarios.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { FLEET_MUTANTS } from './fleet-mutants.ts';
+import { FROZEN_MUTANTS } from './frozen-scenario.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { NODE_MUTANTS } from './node-mutants.ts';
+import { QUEUE_MUTANTS } from './queue-scenario.ts';
 import { REPLAY_MUTANTS } from './replay-mutants.ts';
 import { RESTART_MUTANTS } from './restart-scenarios.ts';
 import { ROLLBACK_MUTANTS } from './rollback-scenario.ts';
+import { ROLLOUT_MUTANTS } from './rollout-scenario.ts';
 import type { ScenarioName } from './scenarios.ts';
+import { SHARD_MUTANTS } from './shard-mutants.ts';
+import { SMALL_STATE_MUTANTS } from './small-state-scenario.ts';
 import { TIMER_MUTANTS } from './timer-scenarios.ts';
 import { TYPED_DEPLOY_MUTANTS } from './typed-deploy-scenario.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
@@ -25,25 +32,26 @@ export interface SystemMutant {
   readonly patches: readonly Patch[];
 }
 
-const WRONG_ORIGIN = {
-  file: 'apps/logs/state/tiers/origins.js',
-  find: 'record.byteOffset - command.byteOffset',
-  replace: 'record.byteOffset - command.byteOffset - 1',
-};
-
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...HISTORY_MUTANTS,
   ...ZONE_MUTANTS,
+  ...SHARD_MUTANTS,
   ...NODE_MUTANTS,
   ...FLEET_MUTANTS,
   ...REPLAY_MUTANTS,
   ...EPOCH_MUTANTS,
+  ...QUEUE_MUTANTS,
+  ...BURST_MUTANTS,
   ...TIMER_MUTANTS,
   ...ROLLBACK_MUTANTS,
   ...TYPED_DEPLOY_MUTANTS,
+  ...FROZEN_MUTANTS,
+  ...SMALL_STATE_MUTANTS,
+  ...ROLLOUT_MUTANTS,
   ...RESTART_MUTANTS,
   ...CATCH_UP_MUTANTS,
   ...CLOCK_MUTANTS,
+  ...CHUNK_MUTANTS,
   {
     name: 'a worker replays the log with its own code, whichever the log names',
     scenario: 'deploys',
@@ -233,24 +241,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'namedLogs',
     caughtBy: 'record-lost',
     seed: 1,
-    patches: [{ file: 'storage/blobs/new-file.js', find: 'await this.#file?.datasync();', replace: '' }],
-  },
-  {
-    name: 'a plan names the wrong place in a command, which only costs sending the records',
-    scenario: 'bulkLogs',
-    caughtBy: 'bytes-sent-again',
-    seed: 1,
-    patches: [WRONG_ORIGIN],
-  },
-  {
-    name: 'a scribe does not check what it has assembled',
-    scenario: 'bulkLogs',
-    caughtBy: 'record-changed',
-    seed: 1,
-    patches: [
-      WRONG_ORIGIN,
-      { file: 'node/scribe/blobs/assembler.js', find: '!checks.every((holds) => holds())', replace: 'false' },
-    ],
+    patches: [{ file: 'storage/blobs/new-file.js', find: 'await syncData(file);', replace: ';' }],
   },
   {
     name: 'nobody checks what is read with a read token',
@@ -292,7 +283,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
       {
         file: 'storage/blobs/kept-segments.js',
         find: 'segment.runs.length > 0',
-        replace: 'segment.runs.length > (segment.keptBytes > 0 ? 2 : 0)',
+        replace: 'segment.runs.length > ((await this.#disk.measure(number)) > 0 ? 2 : 0)',
       },
     ],
   },
@@ -302,7 +293,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'never-compacted',
     seed: 1,
     patches: [
-      { file: 'storage/blobs/kept-segments.js', find: 'MAX_SPACE_FACTOR = 1.2', replace: 'MAX_SPACE_FACTOR = 100' },
+      { file: 'storage/blobs/segment-victims.js', find: 'MAX_SPACE_FACTOR = 1.2', replace: 'MAX_SPACE_FACTOR = 100' },
     ],
   },
   {
@@ -372,7 +363,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'node/scribe/blobs/data-blob-keeper.js',
+        file: 'node/scribe/blobs/data-blob-retention.js',
         find: 'catalog.index <= this.#options.archive.archived',
         replace: 'true',
       },

@@ -62,6 +62,26 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     patches: [ONLY_OLD_ADDRESSES],
   },
   {
+    name: 'a starting worker searches for snapshots and code at former addresses',
+    scenario: 'silentFormerAddresses',
+    caughtBy: 'waits-for-former-address',
+    seed: 1,
+    patches: [{ file: 'node/worker/members.js', find: 'configured.includes(met)', replace: 'true' }],
+  },
+  {
+    name: 'a listing of snapshots goes on although a scribe was met at another address',
+    scenario: 'silentFormerAddresses',
+    caughtBy: 'waits-for-former-address',
+    seed: 1,
+    patches: [
+      {
+        file: 'node/worker/snapshots/state-recovery.js',
+        find: 'this.#listing?.isOutdated() === true',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'a fenced scribe does not find out',
     scenario: 'movedNodes',
     caughtBy: 'mistake-unnoticed',
@@ -74,6 +94,20 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'no-progress-after-faults',
     seed: 1,
     patches: [{ file: 'core/worker/followers.js', find: 'if (hasMoved)', replace: 'if (false)' }, ONLY_OLD_ADDRESSES],
+  },
+  {
+    name: 'a deploy does not wait for a node that is down',
+    scenario: 'heldDeploy',
+    caughtBy: 'deployed-too-early',
+    seed: 1,
+    patches: [{ file: 'node/worker/code/absent-workers.js', find: 'status === undefined ||', replace: 'status &&' }],
+  },
+  {
+    name: 'a deploy does not wait for the worker of a node whose scribe answers',
+    scenario: 'heldDeploy',
+    caughtBy: 'deployed-too-early',
+    seed: 1,
+    patches: [{ file: 'node/worker/code/absent-workers.js', find: 'status.hasWorker === true', replace: 'false' }],
   },
   {
     name: 'a newcomer takes the id of the peer that has left its address',

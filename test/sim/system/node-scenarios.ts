@@ -236,6 +236,43 @@ export async function movedNodes(world: World): Promise<void> {
   await workload.check();
 }
 
+/** Shorter than the time after which an attempt to connect is given up (net/rpc/status-queries.ts). */
+const BEFORE_TIMEOUT_MILLIS = 3500;
+
+/**
+ * All hosts are lost, and their addresses drop every packet. Two of the disks come back at new addresses, with a newer
+ * release of the state machine. The workers must get the snapshot and the earlier code from the scribes that answer,
+ * without waiting for an attempt to connect to a former address.
+ */
+export async function silentFormerAddresses(world: World): Promise<void> {
+  const { cluster, workload, a, b, c } = begin(world);
+  await cluster.complete();
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
+  for (const [round, writes] of [0, 150].entries()) {
+    await workload.demandWrites(writes, PROGRESS);
+    await workload.rest();
+    for (const [at, node] of [a, b, c].entries()) {
+      cluster.kill(node);
+      world.network.silent.add(addressOf(node));
+      Object.assign(node, { port: 7300 + 10 * round + at });
+    }
+    cluster.image = { ...cluster.image, version: cluster.image.version + 1 };
+    cluster.startWorker(a);
+    await world.sleep(world.random.integer(0, 1000));
+    cluster.startWorker(b);
+    const workers = () => [a, b].map((node) => cluster.serversOf(node)?.worker);
+    demand(await world.until(30_000, () => workers().every(Boolean), 10), PROGRESS, () => 'a worker has not started');
+    const whyNot = () => workers().flatMap((worker) => worker!.whyNotReady() ?? []);
+    const isPrompt = await world.until(BEFORE_TIMEOUT_MILLIS, () => whyNot().length === 0, 10);
+    demand(isPrompt, 'waits-for-former-address', () => whyNot().join('; '));
+    await cluster.complete();
+    await world.sleep(10_000);
+    workload.write();
+  }
+  await workload.check();
+}
+
 /** The only voter moves while a second node is being added, which must then copy the log from the new address. */
 export async function movedWhileGrowing(world: World): Promise<void> {
   const { cluster, workload, a, b } = begin(world);
@@ -259,4 +296,61 @@ export async function movedWhileGrowing(world: World): Promise<void> {
   const isReady = () => cluster.serversOf(b)?.whyNotReady() === null;
   demand(await world.until(30_000, isReady), PROGRESS, () => `${cluster.serversOf(b)?.whyNotReady()}`);
   await workload.check();
+}
+
+/** New code is rolled out while one node is down. The deploy waits until that node is back, or is no longer a voter. */
+export async function heldDeploy(world: World): Promise<void> {
+  const { cluster, workload, a, b, c } = begin(world);
+  const statuses = () => [a, b].flatMap((node) => cluster.serversOf(node)?.worker?.status() ?? []);
+  const isDeployed = () => statuses().filter(({ code, startedCode }) => code === startedCode).length === 2;
+  const restart = (node: Worker, peers: readonly Worker[], more: object = {}): void => {
+    cluster.kill(node);
+    cluster.startWorker(node, { address: addressOf(node), peers: peers.map(addressOf), ...more });
+  };
+  const rollOutToTwo = async (version: number): Promise<void> => {
+    cluster.image = { ...cluster.image, version };
+    for (const node of [a, b]) restart(node, [a, b, c]);
+    await workload.demandWrites(5, PROGRESS);
+  };
+  const demandHeld = async (): Promise<void> => {
+    const isTold = () =>
+      statuses().some(
+        ({ alarms = [], deploy }) =>
+          `${deploy?.waitsFor}` === addressOf(c) &&
+          alarms.some(({ code, message }) => code === 'held-deploy' && message.includes(addressOf(c))),
+      );
+    await world.sleep(10_000);
+    demand(!isDeployed(), 'deployed-too-early', () => `${c.name} has not been started with the new code`);
+    demand(await world.until(30_000, isTold), 'mistake-unnoticed', () => 'no held-deploy');
+  };
+  const demandDeployed = async (after: string): Promise<void> => {
+    const isCalm = () => statuses().every(({ alarms = [] }) => alarms.every(({ code }) => code !== 'held-deploy'));
+    await workload.demandWrites(5, PROGRESS);
+    demand(await world.until(90_000, () => isDeployed() && isCalm()), PROGRESS, () => `no deploy after ${after}`);
+  };
+  await cluster.complete();
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
+
+  // The leader that waits has never met the absent node.
+  cluster.kill(c);
+  await rollOutToTwo(2);
+  await demandHeld();
+  restart(c, [a, b, c]);
+  await demandDeployed('the start of the last node');
+
+  // The scribe of the third node runs, but its worker does not.
+  await cluster.complete();
+  await cluster.serversOf(c)!.worker!.stop();
+  await rollOutToTwo(3);
+  await demandHeld();
+  restart(c, [a, b, c], { roles: ['scribe'] });
+  await demandDeployed('the last node has given up its worker');
+
+  cluster.kill(c);
+  await rollOutToTwo(4);
+  await demandHeld();
+  for (const node of [a, b]) restart(node, [a, b]);
+  await demandDeployed('the removal of the last node');
+  await workload.rest();
 }

@@ -80,7 +80,7 @@ async function outgrowDisks({ world, cluster, write }: Site): Promise<void> {
 }
 
 /** Recovers a new cluster from the disk of one scribe, and from the archive. */
-async function recoverFrom({ world, cluster }: Scene, survivor: Scribe, capacityBytes?: number) {
+export async function recoverFrom({ world, cluster }: Scene, survivor: Scribe, capacityBytes?: number) {
   const { planRecovery, recover } = cluster.operator.load('ops/operator/offline/unsafe-recovery.js');
   await world.sleep(5000); // puts of the dead leader may still arrive
   const plan = await planRecovery([cluster.directoryOf(survivor)], false);

@@ -7,13 +7,16 @@ import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedDataBlobs, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
+import { bursts } from './burst-scenario.ts';
 import { busyDataBlobs, missedDataBlobs, slowNewcomer } from './catch-up-scenarios.ts';
+import { chunkedSnapshots, chunksOnSmallDisks, copiedChunks } from './chunk-scenarios.ts';
 import { agedSnapshot, clocks, foundersClock, loneClock, restorersClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { changingArchiveWorkers, coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { everyFleetAct, fleetLife } from './fleet-scenarios.ts';
+import { frozenSnapshots } from './frozen-scenario.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
@@ -27,12 +30,15 @@ import {
 } from './log-scenarios.ts';
 import {
   grownNode,
+  heldDeploy,
   mislistedNode,
   movedNodes,
   movedWhileGrowing,
+  silentFormerAddresses,
   stalledExchange,
   wipedNode,
 } from './node-scenarios.ts';
+import { jobQueue } from './queue-scenario.ts';
 import {
   abandonedNewcomers,
   halfCopiedNewcomer,
@@ -51,6 +57,7 @@ import {
 } from './replay-scenarios.ts';
 import { lateSkip, missedCodeUpgrade, reusedAddress, sharedPorts } from './restart-scenarios.ts';
 import { rollback } from './rollback-scenario.ts';
+import { rollouts } from './rollout-scenario.ts';
 import {
   foreignDataBlobs,
   lastHolder,
@@ -63,6 +70,8 @@ import {
   unarchivedLoss,
   unmountedShare,
 } from './scrub-scenarios.ts';
+import { blankDisksInShard, shardKeptSegments, shardQuotas, shardReplacements, shards } from './shard-scenarios.ts';
+import { busySmallState } from './small-state-scenario.ts';
 import {
   begin,
   disturb,
@@ -97,11 +106,9 @@ const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEB
 async function dataBlobs(world: World): Promise<void> {
   const { cluster, workload, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
-  const store = cluster.operator.load('net/rpc/data-blobs.js').openDataBlobStore(
-    contacts,
-    () => ({ ...contacts, quorum: QUORUM }),
-    () => Promise.reject(new Error('only a leader has a plan logged')),
-  );
+  const store = cluster.operator
+    .load('net/rpc/data-blobs.js')
+    .openDataBlobStore(contacts, () => ({ ...contacts, quorum: QUORUM }));
   const stored: number[] = [];
   let last = 0;
   /** Resolves with the code of the error, or null. */
@@ -371,11 +378,12 @@ async function feed(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, workload, random } = stage;
   const { committedCommands } = new Process(world, 'reader').load('ops/operator/control/committed-commands.js');
+  const { shard: shardNumber, ...contacts } = cluster.scribeContacts;
   const copied: number[] = [];
   let from = 1;
   const copy = async (live: boolean, count: number): Promise<void> => {
     try {
-      for await (const { index, command } of committedCommands({ ...cluster.scribeContacts, from, live })) {
+      for await (const { index, command } of committedCommands({ ...contacts, shardNumber, from, live })) {
         copied.push(Buffer.from(command).readUInt32LE());
         from = index + 1;
         if (--count === 0) return;
@@ -544,6 +552,9 @@ export const SCENARIOS = {
   restorersClock,
   rot,
   lostObjects,
+  chunkedSnapshots,
+  copiedChunks,
+  chunksOnSmallDisks,
   feed,
   sick,
   straggler,
@@ -552,9 +563,14 @@ export const SCENARIOS = {
   restore,
   epochs,
   heldRestore,
+  jobQueue,
+  bursts,
   failingTimers,
   rollback,
   typedDeploys,
+  frozenSnapshots,
+  busySmallState,
+  rollouts,
   members,
   zoneLoss,
   spares,
@@ -568,6 +584,11 @@ export const SCENARIOS = {
   keptSegments,
   scatteredOutOfLineValues,
   lostSegments,
+  shards,
+  shardKeptSegments,
+  shardQuotas,
+  shardReplacements,
+  blankDisksInShard,
   archive,
   archiveGaps,
   archiveLosses,
@@ -596,7 +617,9 @@ export const SCENARIOS = {
   stalledExchange,
   grownNode,
   movedNodes,
+  heldDeploy,
   movedWhileGrowing,
+  silentFormerAddresses,
   mislistedNode,
   replacedHosts,
   abandonedNewcomers,

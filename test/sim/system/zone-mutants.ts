@@ -37,7 +37,7 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'zoneLoss',
     caughtBy: 'leadership-flaps',
     seed: 4,
-    patches: without(' && !isMisplaced(it)', '', 'core/worker/leader-zone.js'),
+    patches: without(' && !isMisplaced(it)', '', 'core/worker/leader-placement.js'),
   },
   {
     name: 'a worker reads its snapshot from any zone',

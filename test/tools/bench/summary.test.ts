@@ -30,6 +30,15 @@ test('a run warns of a slow disk that the quorum hides', () => {
   assert.match(warnings({ hardware: { ...HARDWARE, scribes } }), /^The disk of b on vm2 takes 9/);
 });
 
+test('a run says that it met fresh segments, unless a quorum of the scribes had others', () => {
+  const withFresh = (...ids: string[]): string => {
+    const scribes = HARDWARE.scribes.map((it) => ({ ...it, hasFreshSegments: ids.includes(it.id) }));
+    return warnings({ hardware: { ...HARDWARE, scribes } });
+  };
+  assert.match(withFresh('a', 'c'), /^The cluster was new, so the load began on fresh segment files/);
+  assert.equal(withFresh('a'), '');
+});
+
 test('a run warns when its highest rate is too uncertain to be repeatable', () => {
   const rate = { ...run.answers[0]!, name: 'Highest rate', value: 100 };
   assert.match(

@@ -94,7 +94,24 @@ describe('the checker of a consumer group', () => {
   });
 
   test('finds a delivery that two consumers got', () => finds(/two consumers/, () => receive(newChecker(), 3, 2)));
-  test('finds a delivery too many', () => finds(/delivery 4 of 3/, () => receive(newChecker(), 3, 4)));
+  test('finds a delivery too many', () => finds(/delivery 25 of at most 24/, () => receive(newChecker(), 3, 25)));
+  test('finds a failure too many', () => {
+    const it = newChecker();
+    for (const deliveries of [1, 2, 3]) it.beginRelease(job(3, deliveries))();
+    finds(/failure 4 of 3/, it.beginRelease(job(3, 4)));
+  });
+  test('accepts the number of a delivery again after a stop has given the job back', () => {
+    const it = newChecker();
+    it.givenBack(job(3, 2));
+    receive(it, 3, 2);
+  });
+  test('finds a dead letter whose last delivery was shared and silent', () => {
+    const it = newChecker();
+    it.beginReceive()([job(3, 3), job(4, 3)]);
+    it.beginRelease(job(4, 3));
+    it.deadLetter(job(4, 3));
+    finds(/another job may have caused/, () => it.deadLetter(job(3, 3)));
+  });
   test('finds a forgotten acknowledgement', () =>
     finds(/after it was acknowledged/, () => receive(newChecker(), 2, 2)));
   test('finds a forgotten delivery', () => finds(/came after delivery 2/, () => receive(newChecker(), 3, 1)));

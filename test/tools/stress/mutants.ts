@@ -127,12 +127,12 @@ const BUGS: readonly ServerMutant[] = [
     },
     'snapshot',
   ),
-  unverified(
+  patched(
     'a snapshot lacks the entries before its end',
     {
-      file: 'node/worker/snapshots/shadow.js',
-      find: 'signal?.throwIfAborted();',
-      replace: 'this.#waiting = [];',
+      file: 'node/worker/snapshots/frozen-snapshot.js',
+      find: 'finish(writer, frozen.described)',
+      replace: 'finish(writer, { ...frozen.described, id: this.#worker.driver.applier.base(frozen.described).id })',
     },
     'snapshot',
     'kill-all',

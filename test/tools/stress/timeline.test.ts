@@ -1,6 +1,7 @@
 /** Tests how the timeline detects outages from the answers that clients get, on made-up calls. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { CallOutcome } from '../../../src/tools/stress/store-access.ts';
 import { Timeline } from '../../../src/tools/stress/timeline.ts';
 
 test('the longest time without a successful write is recorded once as an outage, despite reads', async () => {
@@ -41,4 +42,25 @@ test('the timeline records each gap between successful writes, including a gap t
     timeline.gaps.map(({ from, to }) => `${Math.round(from)}-${Math.round(to)}`),
     ['0-3', '3-5', '5-9'],
   );
+});
+
+test('the writes of one shard hide neither the outage nor the halt of another', async () => {
+  const timeline = new Timeline();
+  const startMillis = performance.now();
+  const write = (shard: number, millis: number, outcome: CallOutcome = { kind: 'answered', result: null }): void =>
+    timeline.observe({ isWrite: true, startMillis, endMillis: startMillis + millis, outcome }, shard);
+  for (const shard of [1, 2, 3]) write(shard, 0);
+  const recovery = async (): Promise<void> => {
+    write(3, 1, { kind: 'not-executed', why: 'HALTED' });
+    for (let millis = 100; millis <= 1000; millis += 100) write(1, millis);
+    write(1, 2000);
+    write(2, 2000);
+  };
+  const { longestGapMillis } = await timeline.during('kill', async () => '', recovery);
+  assert.equal(Math.round(longestGapMillis), 2000);
+  assert.deepEqual(
+    timeline.gaps.map(({ from, to }) => Math.round(to - from)),
+    [2],
+  );
+  assert.deepEqual([...timeline.haltedShards], [3]);
 });

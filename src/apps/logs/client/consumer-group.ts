@@ -8,8 +8,8 @@
  * 4. Just before it passes a record to the application, it tells the state machine to count one delivery of the record.
  */
 
+import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
-import type { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { checkArgument, FUNCTION, integer, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
@@ -34,11 +34,14 @@ import {
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
 import { MAX_STORED_BYTES } from '../format/out-of-line.ts';
+import type { Crowd } from './crowd.ts';
 import type { Decoder } from './decoder.ts';
 import { readLetters, readLocated } from './group-records.ts';
 import { beginLoop } from './loop.ts';
-import { ACK_MILLIS, Message, type SendSettlement } from './message.ts';
-import { Reservation, retry, type Taken } from './reservation.ts';
+import { ACK_MILLIS, Message, type Watch } from './message.ts';
+import { watchMessage } from './message-watch.ts';
+import type { RecordTraces } from './record-traces.ts';
+import { Reservation, retry, type SendSettlement, type Taken } from './reservation.ts';
 import { groupGone, type Sender } from './sender.ts';
 import { WorkLoop, type WorkOptions } from './work.ts';
 
@@ -50,16 +53,17 @@ export interface GroupOptions {
    */
   readonly ackMillis?: number;
   /**
-   * Maximum number of records that are delivered and not acknowledged: 1 to 10,000. With 1, work is done in order.
+   * Maximum number of records that consumers hold at a time: 1 to 10,000. Records that wait for a retry do not count.
+   * With 1, work is done strictly in order, so a record that waits for a retry holds up all later records.
    * @defaultValue 1000
    */
   readonly maxPending?: number;
   /**
-   * After this many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too.
+   * After this many failed deliveries, a record moves to `deadLetter`, which must be given too.
    *
-   * With a limit of 1, a record can still be delivered twice. This happens if a consumer stops responding during
-   * `work`, or after `receive` has returned several records. The consumer may have crashed on another record, without
-   * ever trying this one.
+   * A record can be delivered more often. If a consumer stops responding during `work`, or after `receive` has returned
+   * several records, another record may have crashed it. Such a delivery counts only once the record has also missed a
+   * deadline while it ran alone.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
@@ -107,8 +111,9 @@ export interface Retried {
 /** The part of `Access` (named-log.ts) that a group needs to reach the cluster. */
 interface GroupAccess {
   readonly service: LogService;
-  readonly suspects: Semaphore;
+  readonly crowd: Crowd;
   readonly sender: Sender;
+  readonly traces: RecordTraces;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
@@ -170,8 +175,11 @@ export class ConsumerGroup<Value = Uint8Array> {
    * the record is acknowledged. If it throws, the record is delivered again after a pause that grows with each attempt.
    * The loop keeps running while the cluster has no leader.
    *
-   * A record whose previous consumer stopped responding may have crashed that consumer. Such a record is therefore
-   * handled while no other handler of this loop runs.
+   * A record whose consumers have stopped responding twice in a row may have crashed them. It is handled beside fewer
+   * and fewer other records, and finally alone.
+   *
+   * `message.signal` is aborted when the handler should give up, because the work stops or the record is lost. A record
+   * that a stop leaves unfinished is given back to the group, and its delivery is not counted.
    *
    * The loop ends when `signal` is aborted, when the client is closed, or when the log is closed and the group has
    * handled all its records. The promise resolves once the loop has ended and all handlers have finished.
@@ -183,16 +191,17 @@ export class ConsumerGroup<Value = Uint8Array> {
     const source = {
       service: this.#access.service,
       description: `group ${this.name} of ${this.#log}`,
-      suspects: this.#access.suspects,
+      crowd: this.#access.crowd,
+      decode: this.#decode,
       take: (max: number, signal: AbortSignal) => this.#takeWithRetries({ max, signal }),
     };
-    await new WorkLoop(source, handler, options).run();
+    await new WorkLoop(source, this.#access.traces.traced(this.#log, this.name, handler), options).run();
   }
 
   /**
-   * Resolves with the oldest records that no consumer holds, as soon as there is one, or with an empty list after
-   * `waitMillis`. Each returned record counts as delivered. If an earlier delivery of a record has missed its deadline,
-   * that record is returned alone. If the call rejects, any records that it has taken become available again, after
+   * Resolves with records that no consumer holds, as soon as there is one, or with an empty list after `waitMillis`.
+   * Each returned record counts as delivered. Records that have missed their deadline twice in a row are returned in
+   * smaller and smaller batches, and finally alone. If the call rejects, any records that it has taken become available again, after
    * `ackMillis` at the latest.
    * @example const messages = await group.receive({ max: 10, waitMillis: 20_000 });
    * @throws RANGE_GONE if unhandled records were trimmed (see `skipTrimmed`); LOG_CLOSED if no record will ever come;
@@ -207,11 +216,14 @@ export class ConsumerGroup<Value = Uint8Array> {
 
   async #receive(options: ReceiveOptions): Promise<Message<Value>[]> {
     const end = systemClock.now() + (options.waitMillis ?? 0);
+    const watch: Watch = (message, reservation) => watchMessage(message, reservation, this.#access.service, undefined);
     for (;;) {
       const taken = await this.#take(options, end);
       try {
         const areDelivered = await Promise.all(taken.map(({ reservation }) => reservation.deliver(taken.length > 1)));
-        const messages = taken.filter((_, position) => areDelivered[position]).map(({ message }) => message);
+        const messages = taken
+          .filter((_, position) => areDelivered[position])
+          .map((one) => new Message(one, this.#decode, watch));
         if (messages.length > 0 || taken.length === 0 || systemClock.now() >= end) return messages;
       } catch (error) {
         // Not awaited: cancelling may have to wait for the cluster, and the caller has a deadline.
@@ -224,25 +236,59 @@ export class ConsumerGroup<Value = Uint8Array> {
   /**
    * Yields records and waits for more. Ends when `signal` is aborted, or when the log is closed and the group has
    * handled all its records. Keeps running while the cluster has no leader. Only yielded records count as delivered.
-   * When the loop ends, records that were fetched but not yielded are returned to the group.
+   * When the loop ends or is asked to, records that were fetched but not yielded are given back to the group. If the
+   * client closes or a node's drain ends while the loop's body runs, its record is given back too, and is not counted.
    * @example for await (const message of group.consume({ signal })) await message.ack();
    * @throws RANGE_GONE if unhandled records were trimmed (see `skipTrimmed`); GROUP_GONE, FULL, BAD_OPTION, CLOSED.
    */
   async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message<Value>, void> {
     checkConsumeOptions(options);
-    let taken: Taken<Value>[] = [];
-    const { signal, end } = beginLoop(this.#access.service, options.signal);
+    const { service } = this.#access;
+    const { signal, end } = beginLoop(service, options.signal);
+    const fetched: Taken[] = [];
+    let current: Taken | null = null;
+    const watch: Watch = (message, reservation) => watchMessage(message, reservation, service, options.signal);
+    let isClosing = false;
+    let givenBack: Promise<unknown> = Promise.resolve();
+    const giveBack = (taken: readonly Taken[]): Promise<unknown> => {
+      givenBack = Promise.all([givenBack, cancelAll(taken)]);
+      return givenBack;
+    };
+    // The loop's body may go on for long, and this generator is suspended meanwhile.
+    const forgetAbort = onAbort(signal, () => void giveBack(fetched.splice(0)));
+    const forgetClose = service.onClose?.(() => {
+      isClosing = true;
+      return giveBack(fetched.splice(0).concat(current ?? []));
+    });
     try {
       while (!signal.aborted) {
-        const next = taken.shift();
-        if (next === undefined) taken = await this.#takeWithRetries({ ...options, signal });
-        else if (await next.reservation.deliverUnless(signal, false)) yield next.message;
+        if (isClosing) throw new ScriptoriumError('CLOSED', 'the client was closed');
+        const next = fetched.shift();
+        if (next === undefined) fetched.push(...(await this.#takeWithRetries({ ...options, signal })));
+        else {
+          current = next;
+          if ((await next.reservation.deliverUnless(signal, false)) && !isClosing) {
+            const message = new Message(next, this.#decode, watch);
+            try {
+              yield message;
+            } finally {
+              // The loop's body has given up because of the stop. If this fails, the record returns at its deadline.
+              if (message.interruption?.code === 'ABORTED' && !next.reservation.isEnding)
+                await message.release().catch(() => {});
+            }
+          }
+          current = null;
+        }
       }
     } catch (error) {
       const code = isScriptoriumError(error) ? error.code : null;
       if (code !== 'LOG_CLOSED' && !(code === 'CLOSED' && signal.aborted)) throw error;
     } finally {
-      await cancelAll(taken).finally(end);
+      current = null;
+      forgetAbort();
+      await giveBack(fetched.splice(0));
+      forgetClose?.();
+      end();
     }
   }
 
@@ -354,13 +400,13 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /** Calls `#take`, and retries temporary failures. A retry is safe, because reserving does not count as a delivery. */
-  async #takeWithRetries(options: ConsumeOptions): Promise<Taken<Value>[]> {
+  async #takeWithRetries(options: ConsumeOptions): Promise<Taken[]> {
     const take = () => this.#take(options, systemClock.now() + LONGEST_WAIT_MILLIS);
     return (await retry(take, () => options.signal?.aborted === true)) ?? [];
   }
 
   /** Reserves and reads up to `max` records. If there are none, waits until `end`, a time on `systemClock`. */
-  async #take({ max = 1, signal }: ConsumeOptions, end: number): Promise<Taken<Value>[]> {
+  async #take({ max = 1, signal }: ConsumeOptions, end: number): Promise<Taken[]> {
     const id = await this.#open();
     for (;;) {
       const offer = await this.#offer(id, max, Math.max(0, Math.ceil(end - systemClock.now())), signal);
@@ -394,31 +440,28 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /** Reserves up to `max` records and reads their bytes. Records that cannot be read are given back. */
-  async #reserve(id: number, offer: Offer, max: number): Promise<Taken<Value>[]> {
+  async #reserve(id: number, offer: Offer, max: number): Promise<Taken[]> {
     const log = this.#log;
     const { sender, read } = this.#access;
     const token = await sender.ask({ kind: GROUP_OPERATION.receive, log, id, max });
     if (token === 0) return [];
     const send: SendSettlement = (what) => sender.ask({ log, id, ...what });
-    const unread = new Map<number, { reservation: Reservation; deliveries: number }>();
+    const unread = new Map<number, Reservation>();
     const keptAlive: (() => void)[] = [];
     try {
       const reserved = RESERVED.decode(await read(RESERVED_QUERY.encode({ log, id, token })));
       for (const entry of reserved) {
         const reservation = new Reservation(entry, token, offer.ackMillis, send);
-        unread.set(entry.index, { reservation, deliveries: entry.deliveries + 1 });
+        unread.set(entry.index, reservation);
         // Keep renewing the reservation while the record's bytes are read. A read from a slow archive can take longer
         // than `ackMillis`. Without renewals, each reservation would then expire during its read, and consumers would
         // take the records from each other forever.
         keptAlive.push(reservation.keepAlive());
       }
       return (await readLocated(read, log, offer, reserved)).flatMap((record) => {
-        const found = unread.get(record.index);
-        if (found === undefined) return [];
+        const reservation = unread.get(record.index);
         unread.delete(record.index);
-        return [
-          { reservation: found.reservation, message: new Message(record, found.deliveries, token, send, this.#decode) },
-        ];
+        return reservation === undefined ? [] : [{ reservation, record }];
       });
     } catch (cause) {
       if (!isScriptoriumError(cause)) throw cause;
@@ -427,7 +470,7 @@ export class ConsumerGroup<Value = Uint8Array> {
       throw new ScriptoriumError(cause.code, message, { outcome: 'executed', cause });
     } finally {
       for (const end of keptAlive) end();
-      await cancelAll([...unread.values()]);
+      await Promise.all([...unread.values()].map((reservation) => reservation.cancel()));
     }
   }
 
@@ -454,5 +497,5 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 }
 
-const cancelAll = (taken: readonly { reservation: Reservation }[]): Promise<unknown> =>
+const cancelAll = (taken: readonly Taken[]): Promise<unknown> =>
   Promise.all(taken.map(({ reservation }) => reservation.cancel()));

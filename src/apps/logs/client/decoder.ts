@@ -1,7 +1,8 @@
 /** Decoders, which turn the bytes of a named log's records into the `value` that readers see. */
+import { unpinned } from '../../../base/unpinned.ts';
 import type { LogRecord } from '../format/queries.ts';
 
-/** Decodes the bytes of a record into its value. `bytes` may be a view into a much larger buffer. */
+/** Decodes the bytes of a record into its value. */
 export type Decoder<Value> = (bytes: Uint8Array) => Value;
 
 /**
@@ -21,6 +22,35 @@ export const asBytes: Decoder<Uint8Array> = (bytes) => bytes;
 const UTF8 = new TextDecoder();
 export const asJson: Decoder<unknown> = (bytes) => JSON.parse(UTF8.decode(bytes));
 
-/** Returns the record with its decoded `value`. With the default decoder, returns the record as it is. */
-export const withValue = <Value>(record: LogRecord, decode: Decoder<Value>): RecordOf<Value> =>
+/** Returns the record with bytes that do not keep its whole page alive. */
+export function unpinnedRecord(record: LogRecord): LogRecord {
+  const { logId, index, timestampMillis, bytes } = record;
+  const own = unpinned(bytes);
+  return own === bytes ? record : { logId, index, timestampMillis, bytes: own };
+}
+
+/** Returns the record as a reader gets it, with its decoded `value` unless the decoder is the default one. */
+export const withValue = <Value>(inPage: LogRecord, decode: Decoder<Value>): RecordOf<Value> =>
+  decoded(unpinnedRecord(inPage), decode);
+
+/** Like `withValue`, for a record that is already unpinned. */
+export const decoded = <Value>(record: LogRecord, decode: Decoder<Value>): RecordOf<Value> =>
   (decode === asBytes ? record : { value: decode(record.bytes), ...record }) as RecordOf<Value>;
+
+/**
+ * Yields the unpinned records of a page as one batch, as a reader gets them. If the decoder throws, the records before
+ * the refused record are yielded first. So a reader of batches gets the same records as a reader of single records.
+ */
+export function* batchOf<Value>(
+  page: readonly LogRecord[],
+  decode: Decoder<Value>,
+): Generator<RecordOf<Value>[], void> {
+  const batch = (decode === asBytes ? page.slice() : []) as RecordOf<Value>[];
+  try {
+    if (decode !== asBytes) for (const record of page) batch.push(decoded(record, decode));
+  } catch (error) {
+    if (batch.length > 0) yield batch;
+    throw error;
+  }
+  if (batch.length > 0) yield batch;
+}

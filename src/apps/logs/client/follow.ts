@@ -1,6 +1,7 @@
 /**
  * Implements `NamedLog.follow`: reads one log page by page, and waits for new records at its end. A page is the answer
  * to one read. Each page is requested only after the previous one is consumed, so a slow follower holds just one page.
+ * Only a follower that catches up quickly fetches a few pages ahead (read-plan.ts).
  */
 import type { LogService } from '../../../node/client/log-service.ts';
 import {

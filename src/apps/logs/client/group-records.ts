@@ -2,6 +2,7 @@
  * Reads the bytes of records for consumer-group.ts, because a group's state has only the records' indexes. The bytes
  * are normally in the group's log. For a dead letter ("letter" for short), they are in the group's dead-letter log.
  */
+import { unpinned } from '../../../base/unpinned.ts';
 import { type DeadLetter, parseDeadLetter } from '../format/dead-letter.ts';
 import { logIdAt } from '../format/epochs.ts';
 import type { DeadLetterRange, Located, Offer } from '../format/groups.ts';
@@ -55,7 +56,7 @@ export async function* readLetters(
     if (id !== logId || records.length === 0) return;
     next = records.at(-1)!.index + 1;
     yield records.flatMap(({ index: at, bytes }) => {
-      const letter = letterIn(bytes);
+      const letter = letterIn(unpinned(bytes));
       return at < end && letter?.log === owner.log && letter.group === owner.group ? [{ at, letter }] : [];
     });
   }

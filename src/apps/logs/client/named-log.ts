@@ -1,10 +1,10 @@
 /**
  * `NamedLog`, the public API of one named log: appending, reading, following, cursors and retention. This file checks
- * arguments and builds operations and queries. sender.ts sends the operations, and page-fetcher.ts fetches the records.
+ * arguments and builds operations and queries. ordered-changes.ts keeps the operations in order, sender.ts sends them,
+ * and page-fetcher.ts fetches the records.
  */
 
 import { isBytes } from '../../../base/bytes.ts';
-import type { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import {
   checkArgument,
@@ -13,6 +13,7 @@ import {
   integer,
   matching,
   nested,
+  OBJECT,
   optionsCheck,
   required,
   rule,
@@ -23,17 +24,21 @@ import type { CallOptions, LogService } from '../../../node/client/log-service.t
 import type { RecordId, RecordPlace } from '../format/epochs.ts';
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
-import { type Cursor, type CursorMove, type Fenced, NAME, OPERATION } from '../format/operations.ts';
+import { type Cursor, type CursorMove, type Fenced, NAME, OPERATION, type Operation } from '../format/operations.ts';
 import { LOG_STATUS, type LogRecord, type LogStatus, type Page, STATUS_QUERY } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
-import { type Decoder, type RecordOf, withValue } from './decoder.ts';
+import type { Crowd } from './crowd.ts';
+import { batchOf, type Decoder, decoded, type RecordOf, withValue } from './decoder.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
 import type { Message } from './message.ts';
-import type { FetchPage, PageFetcher } from './page-fetcher.ts';
+import type { OrderedChanges } from './ordered-changes.ts';
+import { batchesOf, type FetchPage, type PageFetcher, recordCountOf } from './page-fetcher.ts';
 import { MAX_LIMIT, Position, recordIdOf } from './position.ts';
+import type { RecordTraces, TracedRecord } from './record-traces.ts';
 import type { Sender } from './sender.ts';
+import { whyApart } from './spread.ts';
 import type { WorkOptions } from './work.ts';
 
 /** Options of every call that changes a log. */
@@ -67,7 +72,7 @@ export interface AppendOptions extends FenceOptions {
   readonly cursor?: CursorMove;
 }
 
-/** Options of `read`. */
+/** Options of `read` and `readBatches`. */
 export interface ReadOptions {
   /**
    * Index of the first record that is wanted.
@@ -98,18 +103,22 @@ export interface FollowOptions extends Pick<ReadOptions, 'from' | 'after' | 'sin
   readonly signal?: AbortSignal;
 }
 
-/** The objects through which all logs of one `NamedLogs` reach the cluster. */
+/** The objects through which all logs of one `NamedLogs` reach the cluster, or one of its shards. */
 export interface Access {
   readonly service: LogService;
+  /** True if the logs are spread over several shards. */
+  readonly isSpread: boolean;
   readonly sender: Sender;
+  readonly changes: OrderedChanges;
   readonly follows: LongPolls;
   readonly pages: PageFetcher;
-  /** Lets only one suspect (a record that may have crashed its last consumer) be handled at a time. */
-  readonly suspects: Semaphore;
+  readonly traces: RecordTraces;
+  /** The running handlers of all `work` loops. */
+  readonly crowd: Crowd;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
-const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
+export const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
 const POSITION = integer(0);
 const CURSOR_RULES = { name: required(LOG_NAME), position: required(POSITION) };
 const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
@@ -136,7 +145,14 @@ const checkFollowOptions = optionsCheck<FollowOptions>({
   signal: SIGNAL,
 });
 
-/** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
+/**
+ * One log of `NamedLogs`. Indexes start at 1 and have no gaps.
+ *
+ * The changes that one `NamedLogs` object makes to a log take effect in the order of the calls, whether or not they are
+ * awaited. If a change fails, then so do the later changes with the same fence that are called before it has rejected.
+ * They reject with EARLIER_FAILED, or with the same error if that is about the log or the cluster. The guide to named
+ * logs lists the exceptions, such as appends that race for an index.
+ */
 export class NamedLog<Value = Uint8Array> {
   /** Up to 200 ASCII characters, without spaces. */
   readonly name: string;
@@ -145,7 +161,6 @@ export class NamedLog<Value = Uint8Array> {
 
   /** @internal */
   constructor(name: string, access: Access, decode: Decoder<Value>) {
-    checkArgument('name', name, LOG_NAME);
     this.name = name;
     this.#access = access;
     this.#decode = decode;
@@ -156,10 +171,10 @@ export class NamedLog<Value = Uint8Array> {
    * bytes are copied before the call returns.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
-   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, EARLIER_FAILED, CLOSED.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
-    if (Array.isArray(bytes)) return Promise.reject(badOption('append takes one record; use appendBatch'));
+    if (Array.isArray(bytes)) return this.#refuse(badOption('append takes one record; use appendBatch'));
     return this.#append([bytes], options);
   }
 
@@ -168,7 +183,7 @@ export class NamedLog<Value = Uint8Array> {
    * 17 MiB, counting 12 extra bytes per record. An empty batch only checks `at` and `fence`, and sets `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
-   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, EARLIER_FAILED, CLOSED.
    */
   appendBatch(records: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
     try {
@@ -177,7 +192,7 @@ export class NamedLog<Value = Uint8Array> {
       // `undefined`, so that the check in `#append` does not skip them.
       return this.#append([...records], options);
     } catch (error) {
-      return Promise.reject(error);
+      return this.#refuse(error);
     }
   }
 
@@ -189,11 +204,44 @@ export class NamedLog<Value = Uint8Array> {
       if (!records.every(isBytes))
         throw badOption('a record must be a Uint8Array, such as Buffer.from(text), and must not be detached');
       const append = { kind: OPERATION.append, log: this.name, at, fence, cursor, records };
-      return this.#access.sender.ask(
-        basedOn === undefined ? append : { basedOn: recordIdOf(basedOn, this.name), ...append },
+      return this.#access.changes.ask(
+        this.name,
+        basedOn === undefined ? append : { basedOn: this.#baseOf(basedOn), ...append },
       );
     } catch (error) {
-      return Promise.reject(error);
+      return this.#refuse(error);
+    }
+  }
+
+  #baseOf(record: RecordPlace | RecordId): RecordId {
+    const id = recordIdOf(record, this.name);
+    this.#checkBeside('basedOn', id.log);
+    return id;
+  }
+
+  /** Throws BAD_OPTION if the log `other`, which is named by `option`, can be in another shard than this log. */
+  #checkBeside(option: string, other: string): void {
+    const why = this.#access.isSpread ? whyApart(this.name, other) : null;
+    if (why !== null) throw badOption(`${option}: ${why}`);
+  }
+
+  #fenced(options: FenceOptions): Fenced {
+    checkFenceOptions(options);
+    const { fence = 0, basedOn } = options;
+    const log = this.name;
+    return basedOn === undefined ? { log, fence } : { log, fence, basedOn: this.#baseOf(basedOn) };
+  }
+
+  #refuse(error: unknown): Promise<number> {
+    return this.#access.changes.refuse(this.name, error);
+  }
+
+  /** Makes the change that `build` returns. If `build` throws, the call is refused in its place among the changes. */
+  #change(build: () => Operation): Promise<number> {
+    try {
+      return this.#access.changes.ask(this.name, build());
+    } catch (error) {
+      return this.#refuse(error);
     }
   }
 
@@ -205,20 +253,22 @@ export class NamedLog<Value = Uint8Array> {
    * CLOSED.
    */
   acquire(): Promise<number> {
-    return this.#access.sender.ask({ kind: OPERATION.acquire, log: this.name });
+    return this.#change(() => ({ kind: OPERATION.acquire, log: this.name }));
   }
 
   /**
    * Stores a reader's position under a name. `status` returns all cursors. Position 0 removes the cursor.
    * @example await orders.setCursor('mailer', 3);
-   * @throws FULL if there would be too many logs, or more than 1,000 cursors in this log; FENCED, LOG_DELETED,
+   * @throws FULL if there would be too many logs, or more than 10,000 cursors in this log; FENCED, LOG_DELETED,
    * BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
    * CLOSED.
    */
   async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
-    const cursor = { name, position };
-    checkCursor(cursor);
-    await this.#access.sender.ask({ kind: OPERATION.setCursor, cursor, ...fenced(this.name, options) });
+    await this.#change(() => {
+      const cursor = { name, position };
+      checkCursor(cursor);
+      return { kind: OPERATION.setCursor, cursor, ...this.#fenced(options) };
+    });
   }
 
   /**
@@ -228,8 +278,10 @@ export class NamedLog<Value = Uint8Array> {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
-    checkArgument('index', index, POSITION);
-    await this.#access.sender.ask({ kind: OPERATION.truncatePrefix, upTo: index, ...fenced(this.name, options) });
+    await this.#change(() => {
+      checkArgument('index', index, POSITION);
+      return { kind: OPERATION.truncatePrefix, upTo: index, ...this.#fenced(options) };
+    });
   }
 
   /**
@@ -240,8 +292,10 @@ export class NamedLog<Value = Uint8Array> {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async setRetention(retention: Retention, options: FenceOptions = {}): Promise<void> {
-    checkRetention(retention);
-    await this.#access.sender.ask({ kind: TIER_OPERATION.setRetention, retention, ...fenced(this.name, options) });
+    await this.#change(() => {
+      checkRetention(retention);
+      return { kind: TIER_OPERATION.setRetention, retention, ...this.#fenced(options) };
+    });
   }
 
   /**
@@ -251,7 +305,7 @@ export class NamedLog<Value = Uint8Array> {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async delete(options: FenceOptions = {}): Promise<void> {
-    await this.#access.sender.ask({ kind: OPERATION.delete, ...fenced(this.name, options) });
+    await this.#change(() => ({ kind: OPERATION.delete, ...this.#fenced(options) }));
   }
 
   /**
@@ -260,7 +314,9 @@ export class NamedLog<Value = Uint8Array> {
    * @throws BAD_OPTION.
    */
   group(name: string, options: GroupOptions = {}): ConsumerGroup<Value> {
-    return new ConsumerGroup(this.name, name, options, this.#access, this.#decode);
+    const group = new ConsumerGroup(this.name, name, options, this.#access, this.#decode);
+    if (options.deadLetter !== undefined) this.#checkBeside('deadLetter', options.deadLetter);
+    return group;
   }
 
   /**
@@ -277,6 +333,22 @@ export class NamedLog<Value = Uint8Array> {
   ): Promise<void> {
     checkArgument('handler', handler, FUNCTION);
     await this.group(group).work((message) => handler(message.value, message), options);
+  }
+
+  /**
+   * Resolves with the W3C `traceparent` of the traced call that has caused an event, so that a reader can continue the
+   * trace. `work` does that by itself. Resolves with undefined if the record is no event of a typed state machine, if
+   * its call was not sampled, or if the context was dropped: the cluster keeps those of at least the last 32,768 traced
+   * events. Concurrent calls share one request.
+   * @param record - A record or message of this log, or a dead letter of one of its groups.
+   * @example for await (const record of orders.read()) console.log(await orders.traceparentOf(record));
+   * @throws BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  async traceparentOf(record: TracedRecord): Promise<string | undefined> {
+    checkArgument('record', record, OBJECT);
+    checkArgument('record.index', record.index, INDEX);
+    checkArgument('record.logId', record.logId ?? 0, POSITION);
+    return await this.#access.traces.traceparentOf(this.name, record);
   }
 
   /**
@@ -298,18 +370,38 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Yields records in order, up to the end that the log had when the read began. Fetches 1 to 4 MiB at a time, and a
-   * long read prefetches the next part. Each fetch is linearizable.
+   * Yields records in order, up to the end that the log had when the read began. The read is linearizable. It
+   * fetches 1 to 2 MiB at a time, and up to 7 MiB ahead while the reader is quick. Records that are dropped during the
+   * read may still be yielded: those that are fetched within the next second, or have been fetched already.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or a restore has lost the
    * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
+    for await (const records of this.#pages(options)) for (const record of records) yield decoded(record, this.#decode);
+  }
+
+  /**
+   * Like `read`, but yields arrays of consecutive records. That is much faster for small records, because the loop
+   * waits once for each array and not once for each record. An array is never empty, and usually has hundreds of small
+   * records, or about 1 MiB of large records. Its bounds have nothing to do with those of `appendBatch`. You may keep
+   * the array or any of its records.
+   * @example
+   * let bytes = 0;
+   * for await (const batch of orders.readBatches({ from: 2 })) for (const record of batch) bytes += record.bytes.length;
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or a restore has lost the
+   * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  async *readBatches(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>[], void> {
+    for await (const records of this.#pages(options)) yield* batchOf(records, this.#decode);
+  }
+
+  #pages(options: ReadOptions): AsyncGenerator<readonly LogRecord[], void> {
     checkReadOptions(options);
     const fetchPage = this.#access.pages.forReader(this.#access.read);
-    for await (const records of pagesUpToEnd(fetchPage, positionIn(this.name, options), options.limit ?? MAX_LIMIT))
-      for (const record of records) yield withValue(record, this.#decode);
+    return pagesUpToEnd(fetchPage, positionIn(this.name, options), options.limit ?? MAX_LIMIT);
   }
 
   /**
@@ -330,12 +422,6 @@ export class NamedLog<Value = Uint8Array> {
   }
 }
 
-function fenced(log: string, options: FenceOptions): Fenced {
-  checkFenceOptions(options);
-  const { fence = 0, basedOn } = options;
-  return basedOn === undefined ? { log, fence } : { log, fence, basedOn: recordIdOf(basedOn, log) };
-}
-
 function positionIn(log: string, { from = 0, after, since = 0 }: ReadOptions): Position {
   if (after === undefined) return new Position(log, from, Number(since));
   if (from !== 0) throw badOption('the options `from` and `after` cannot be combined');
@@ -347,9 +433,9 @@ function positionIn(log: string, { from = 0, after, since = 0 }: ReadOptions): P
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
 /**
- * Yields up to `limit` records of one log, a page at a time. Stops at the end that the log had when the first page was
- * fetched. From the second page on, the next page is prefetched while the reader uses the current page. So a reader
- * holds at most two pages.
+ * Yields up to `limit` records of one log, unpinned and in batches. Stops at the end that the log had when the first
+ * page was fetched. From the second page on, the next page is prefetched while the reader uses the current page. So a
+ * slow reader holds two pages. `fetchPage` fetches a few more for a quick reader.
  */
 async function* pagesUpToEnd(
   fetchPage: FetchPage,
@@ -364,10 +450,10 @@ async function* pagesUpToEnd(
   for (let pages = 1; hasMore(); pages++) {
     const page = (await ahead) ?? (await ask());
     position.pass(page);
-    left -= page.records.length;
+    left -= recordCountOf(page);
     end = Math.min(end, page.nextIndex);
     // Ignore a failed prefetch. The page is fetched again when it is needed, and the fault may be gone by then.
     ahead = pages > 1 && hasMore() ? ask().catch(() => null) : null;
-    yield page.records;
+    for (const batch of batchesOf(page)) yield batch;
   }
 }

@@ -6,27 +6,36 @@
  * - page-fetcher.ts fetches pages (the answers to reads), from a worker or directly from the scribes.
  * - long-polls.ts lets followers wait for new records; follow.ts and prefix-follower.ts build on it.
  * - position.ts tracks a reader's place in a log, and detects gaps.
+ * - spread.ts finds a log's shard, if the logs are spread over a named machine. Each shard has its own helpers.
  *
  * For consumer groups, start reading at consumer-group.ts. ../module.ts describes the design as a whole.
  */
 
-import { Semaphore } from '../../../base/concurrency.ts';
-import { checkArgument, FUNCTION, matching, optionsCheck, withMethods } from '../../../base/options.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { checkArgument, FUNCTION, matching, optionsCheck } from '../../../base/options.ts';
+import { forEachShard, SERVICE_OR_SHARDS } from '../../../node/client/by-shard.ts';
 import { CALL_RULES, type LogService } from '../../../node/client/log-service.ts';
+import type { Sharded } from '../../../node/client/sharded.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
 import { LIST_QUERY } from '../format/queries.ts';
+import { Crowd } from './crowd.ts';
 import { asBytes, type Decoder } from './decoder.ts';
 import { pollsOfLogs, recordsUntil } from './follow.ts';
-import { type Access, NamedLog } from './named-log.ts';
+import { LaneIds } from './lane-ids.ts';
+import { type Access, LOG_NAME, NamedLog } from './named-log.ts';
+import { OrderedChanges } from './ordered-changes.ts';
 import { PageFetcher } from './page-fetcher.ts';
+import { recordIdOf } from './position.ts';
 import {
   checkPrefixFollowOptions,
   type NamedRecord,
   PrefixFollower,
   type PrefixFollowOptions,
 } from './prefix-follower.ts';
+import { RecordTraces } from './record-traces.ts';
 import { type LogsOptions, Sender } from './sender.ts';
+import { asTheyCome, inOrder, keyOfLog } from './spread.ts';
 
 /** Options of `NamedLogs.list`. */
 export interface ListOptions {
@@ -42,33 +51,44 @@ export interface ListOptions {
   readonly after?: string;
 }
 
-const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
 const PART_OF_NAME = matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING);
 const checkOptions = optionsCheck<LogsOptions>({ deadlineMillis: CALL_RULES.deadlineMillis });
 const checkListOptions = optionsCheck<ListOptions>({ prefix: PART_OF_NAME, after: PART_OF_NAME });
 
 /** The named logs of a cluster whose workers run the state machine `NAMED_LOGS`. */
 export class NamedLogs {
-  readonly #access: Access;
+  readonly #shards: Sharded<Access>;
 
   /**
    * `service` is a `Client` or a `WorkerNode`. Share one `NamedLogs` object throughout your program, because it
    * combines concurrent appends into one command.
+   *
+   * `service` may also be a named machine, as `client.machine` returns it. Each log then lives in the shard of its key.
+   * The key is the log's name, or the part of the name in braces: `orders` and `{orders}-failed` have the same key. A
+   * dead-letter log and the record in `basedOn` must have the same key as their log, or the call fails with BAD_OPTION.
    * @example const logs = new NamedLogs(client, { deadlineMillis: 10_000 });
    * @throws BAD_OPTION.
    */
-  constructor(service: LogService, options: LogsOptions = {}) {
-    checkArgument('service', service, SERVICE);
+  constructor(service: LogService | Sharded<LogService>, options: LogsOptions = {}) {
+    checkArgument('service', service, SERVICE_OR_SHARDS);
     checkOptions(options);
-    const read: Access['read'] = (query, own) => service.read(query, Object.assign({}, options, own));
-    this.#access = {
-      service,
-      sender: new Sender(service, options),
-      follows: pollsOfLogs(service, options.deadlineMillis),
-      suspects: new Semaphore(1),
-      pages: new PageFetcher(service, options),
-      read,
-    };
+    const callOptions = { ...options };
+    const crowd = new Crowd();
+    this.#shards = forEachShard(service, (shard, count): Access => {
+      const sender = new Sender(shard, callOptions);
+      const read: Access['read'] = (query, own) => shard.read(query, Object.assign({}, callOptions, own));
+      return {
+        service: shard,
+        isSpread: count > 1,
+        sender,
+        changes: new OrderedChanges(sender, new LaneIds(read)),
+        follows: pollsOfLogs(shard, options.deadlineMillis),
+        crowd,
+        traces: new RecordTraces(read),
+        pages: new PageFetcher(shard, callOptions),
+        read,
+      };
+    });
   }
 
   /**
@@ -80,23 +100,20 @@ export class NamedLogs {
    */
   log<Value = Uint8Array>(name: string, decode = asBytes as Decoder<Value>): NamedLog<Value> {
     checkArgument('decode', decode, FUNCTION);
-    return new NamedLog(name, this.#access, decode);
+    checkArgument('name', name, LOG_NAME);
+    return new NamedLog(name, this.#shards.shard(keyOfLog(name)), decode);
   }
 
   /**
-   * Yields the names of the logs in sorted order. It fetches 1,000 names per request.
+   * Yields the names of the logs in sorted order. It fetches 1,000 names per request, from each shard.
    * @example for await (const name of logs.list({ prefix: 'order-' })) console.log(name);
    * @throws BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *list(options: ListOptions = {}): AsyncGenerator<string, void> {
     checkListOptions(options);
     const { prefix = '', after = '' } = options;
-    for (let last = after; ; ) {
-      const names = NAMES.decode(await this.#access.read(LIST_QUERY.encode({ prefix, after: last })));
-      if (names.length === 0) return;
-      for (const name of names) yield name;
-      last = names.at(-1) as string;
-    }
+    const lists = this.#shards.shards.map((access) => namesIn(access, prefix, after));
+    yield* lists.length === 1 ? lists[0]! : inOrder(lists);
   }
 
   /**
@@ -107,8 +124,16 @@ export class NamedLogs {
    */
   async *follow(options: PrefixFollowOptions = {}): AsyncGenerator<NamedRecord, void> {
     checkPrefixFollowOptions(options);
-    const follower = new PrefixFollower(this.#access.follows, options);
-    yield* recordsUntil(this.#access.service, options.signal, (signal) => follower.pages(signal));
+    const after = [...(options.after ?? [])].map((record) => recordIdOf(record));
+    const followers = this.#shards.shards.map((access) => {
+      const own = after.filter(({ log }) => this.#shards.shard(keyOfLog(log)) === access);
+      return new PrefixFollower(access.follows, { ...options, after: own });
+    });
+    // The shards of a machine stop together, so it is enough to watch the first shard for a stop.
+    yield* recordsUntil(this.#shards.shards[0]!.service, options.signal, (signal) => {
+      const pages = followers.map((follower) => follower.pages(signal));
+      return pages.length === 1 ? pages[0]! : asTheyCome(pages);
+    });
   }
 
   /**
@@ -119,6 +144,25 @@ export class NamedLogs {
    * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async releaseHold(): Promise<boolean> {
-    return (await this.#access.sender.ask({ kind: OPERATION.releaseHold })) === 1;
+    const asked = this.#shards.shards.map(({ sender }) => sender.ask({ kind: OPERATION.releaseHold }));
+    const results = await Promise.allSettled(asked);
+    const released = results.filter((result) => result.status === 'fulfilled' && result.value === 1).length;
+    const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+    if (errors.length === 0) return released > 0;
+    const [cause] = errors;
+    const isUntouched = released === 0 && errors.every((it) => isScriptoriumError(it) && it.outcome === 'not-executed');
+    if (results.length === 1 || isUntouched || !isScriptoriumError(cause)) throw cause;
+    const message = `the hold may have ended in only some shards, so repeat the call: ${cause.message}`;
+    throw new ScriptoriumError(cause.code, message, { cause, outcome: 'unknown' });
+  }
+}
+
+/** Yields the sorted names of one shard's logs. */
+async function* namesIn({ read }: Access, prefix: string, after: string): AsyncGenerator<string, void> {
+  for (let last = after; ; ) {
+    const names = NAMES.decode(await read(LIST_QUERY.encode({ prefix, after: last })));
+    if (names.length === 0) return;
+    for (const name of names) yield name;
+    last = names.at(-1) as string;
   }
 }

@@ -88,6 +88,6 @@ export class Position {
     this.id = logIdAt(page, page.end - 1);
     this.from = page.end;
     // Times never decrease, so once a record has passed the time filter, all later records pass it too.
-    if (page.records.length > 0) this.#sinceMillis = 0;
+    if (this.#sinceMillis > 0 && page.records.length > 0) this.#sinceMillis = 0;
   }
 }

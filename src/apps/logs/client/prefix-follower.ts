@@ -10,6 +10,7 @@ import { logIdAt, type RecordId } from '../format/epochs.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING } from '../format/operations.ts';
 import { CHANGES, CHANGES_QUERY, LIST_QUERY, type LogRecord, NO_MARK, type Page } from '../format/queries.ts';
+import { unpinnedRecord } from './decoder.ts';
 import { pageAt } from './follow.ts';
 import { type LongPolls, WAIT_MILLIS } from './long-polls.ts';
 import { Position, recordIdOf } from './position.ts';
@@ -133,6 +134,6 @@ export class PrefixFollower {
     if (page.id === 0) this.#positions.delete(log);
     else this.#positions.set(log, position);
     if (page.end < page.nextIndex) this.#due.add(log);
-    return page.records.map((record) => ({ log, ...record }));
+    return page.records.map((record) => ({ log, ...unpinnedRecord(record) }));
   }
 }

@@ -40,14 +40,14 @@ import { OutOfLineChoice } from './out-of-line-choice.ts';
 export interface LogsOptions {
   /**
    * Milliseconds that each call waits for its answer: 1 to 600000. Appends are sent in batches, so they all share this
-   * setting.
+   * setting. The deadline of a change begins when the change is sent.
    * @defaultValue 5000 ms
    */
   readonly deadlineMillis?: number;
 }
 
 /** The caller that waits for the answer to one operation. */
-interface Waiting {
+export interface Waiting {
   resolve(answer: Answer): void;
   reject(error: unknown): void;
 }
@@ -64,6 +64,9 @@ interface Command extends Pooled {
   outOfLineValue: Pooled | null;
   readonly callers: Waiting[];
 }
+
+/** Names the command to which `Sender.add` has added an operation. */
+export type CommandInProgress = object;
 
 /** Each operation is encoded here and then copied to its command. A new buffer would cost more than the encoding. */
 const SCRATCH = Buffer.allocUnsafeSlow(MAX_ENTRY_BYTES);
@@ -122,7 +125,7 @@ export class Sender {
    */
   ask(operation: Operation): Promise<number> {
     return new Promise((resolve, reject) =>
-      this.#addOperation(operation, {
+      this.add(operation, {
         resolve: (answer) =>
           answer.status === STATUS.done ? resolve(answer.value) : reject(refusalOf(operation, answer)),
         reject,
@@ -130,26 +133,45 @@ export class Sender {
     );
   }
 
-  /** Like `ask`, but resolves with the whole answer, even if the answer is a refusal. */
-  send(operation: Operation): Promise<Answer> {
-    return new Promise((resolve, reject) => this.#addOperation(operation, { resolve, reject }));
+  /** Registers work that an embedded node finishes before it stops. See `LogService.onStop`. */
+  onStop(end: () => void): (() => void) | undefined {
+    return this.#service.onStop?.(end);
   }
 
-  #addOperation(operation: Operation, waiting: Waiting): void {
+  /** Like `ask`, but resolves with the whole answer, even if the answer is a refusal. */
+  send(operation: Operation): Promise<Answer> {
+    return new Promise((resolve, reject) => this.add(operation, { resolve, reject }));
+  }
+
+  /**
+   * Encodes an operation into a command, and returns that command. If `only` is given, and the operation cannot join
+   * that command, returns null and does nothing. Throws if the operation is too large.
+   */
+  add(operation: Operation, waiting: Waiting, only: CommandInProgress | null = null): CommandInProgress | null {
     const isAppend = 'records' in operation;
     const bytes =
       isAppend && !isOutOfLine(operation.records)
         ? outOfLineBytesOf(operation.records, isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES)
         : 0;
-    if (isAppend && this.#outOfLineChoice.takes(operation.log, bytes)) {
-      this.#addOutOfLine(operation, operation.records as readonly Uint8Array[], bytes, waiting);
-      return;
-    }
+    if (isAppend && this.#outOfLineChoice.takes(operation.log, bytes))
+      return this.#addOutOfLine(operation, operation.records as readonly Uint8Array[], bytes, waiting, only);
     const encoded = encodeOperation(operation, SCRATCH);
     if (encoded.length > MAX_ENTRY_BYTES) throw tooLarge('an operation takes', encoded.length, MAX_ENTRY_BYTES);
-    const command = this.#batcher.batchFor(encoded.length, isAppend ? this.#appendOptions : this.#otherOptions);
+    // A cursor that is set behind appends shares their command, and their fate if the leader's memory is full.
+    const isBehindAppends =
+      operation.kind === OPERATION.setCursor &&
+      only !== null &&
+      this.#mayJoin(only, encoded.length, this.#appendOptions);
+    const options = isAppend || isBehindAppends ? this.#appendOptions : this.#otherOptions;
+    if (!this.#mayJoin(only, encoded.length, options)) return null;
+    const command = this.#batcher.batchFor(encoded.length, options);
     command.writer.raw(encoded);
     command.callers.push(waiting);
+    return command;
+  }
+
+  #mayJoin(only: CommandInProgress | null, bytes: number, options: ProposeOptions): boolean {
+    return only === null || this.#batcher.takes(only as Command, bytes, options);
   }
 
   /** Adds an append whose `records` go into the command's out-of-line value, where they need `bytes` bytes. */
@@ -158,13 +180,15 @@ export class Sender {
     records: readonly Uint8Array[],
     bytes: number,
     waiting: Waiting,
-  ): void {
+    only: CommandInProgress | null,
+  ): Command | null {
     assert(bytes !== 0, 'only an append with records of its own goes out of line');
     const { kind, log } = operation;
     // Encode the operation without its records first, to get its size. If it cannot be encoded, this throws before any
     // record has been written to the out-of-line value.
     const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + OUT_OF_LINE_RECORDS_BYTES;
     const isAssumedPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
+    if (!this.#mayJoin(only, headBytes + bytes, this.#appendOptions)) return null;
     const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);
     command.outOfLineValue ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));
     const outOfLineRecords = writeOutOfLine(
@@ -181,7 +205,8 @@ export class Sender {
       if (answer.status !== STREAM_STATUS.notJson || !isAssumedPlain) waiting.resolve(answer);
       else waiting.reject(new ScriptoriumError('SUPERSEDED', `${log} has become a JSON stream; repeat the append`));
     };
-    command.callers.push(kind === OPERATION.append ? { resolve, reject: waiting.reject } : waiting);
+    command.callers.push(kind === OPERATION.append ? { resolve, reject: (error) => waiting.reject(error) } : waiting);
+    return command;
   }
 
   /** Proposes a finished command, and passes each answer, or the command's error, to the callers. */
@@ -203,9 +228,11 @@ export class Sender {
       const { result } = await applied;
       pool.give(memory);
       const answers = decodeAnswers(result, callers.length);
-      for (const [position, { resolve }] of callers.entries()) resolve(answers[position] as Answer);
+      for (const [position, caller] of callers.entries()) caller.resolve(answers[position] as Answer);
     } catch (error) {
-      for (const { reject } of callers) reject(inDoubt(error));
+      // If `propose` has thrown, `add` may still be running. Its caller must not get an earlier error in the middle.
+      await Promise.resolve();
+      for (const caller of callers) caller.reject(inDoubt(error));
     }
   }
 }
@@ -221,7 +248,7 @@ export const inDoubt = (error: unknown): unknown =>
     : error;
 
 /** Returns the error that stands for the state machine's refusal of `operation`. */
-function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
+export function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
   const log = 'log' in operation ? operation.log : '';
   if (isGroupKind(status)) return groupRefusal(log, { status, value });
   if (operation.kind === OPERATION.append && status === STATUS.indexTaken) {

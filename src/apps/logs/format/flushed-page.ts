@@ -11,6 +11,7 @@
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
+import type { DataBlobRange } from '../../../core/types.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
@@ -23,10 +24,10 @@ import { EXTENTS, type Extent } from './tiers.ts';
  */
 export const PAGE_BYTES = 1024 * 1024;
 /**
- * The largest page size that a client requests when it reads with read tokens. A client first requests PAGE_BYTES, and
- * doubles the size while its reads follow each other quickly.
+ * The most bytes of records that the read tokens of one answer cover. A client first requests PAGE_BYTES, and requests
+ * more while its reads follow each other quickly.
  */
-export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
+export const MAX_READ_TOKEN_BYTES = 64 * PAGE_BYTES;
 /** A record above this size is "long". It is never put into a page, but fetched in parts of this size. */
 export const PART_BYTES = 2 * PAGE_BYTES;
 export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
@@ -88,13 +89,31 @@ export const decodeReadTokenPage = (answer: Uint8Array): ReadTokenPage | null =>
   namesExtents(answer) ? READ_TOKEN_PAGE.decode(answer.subarray(MARK.length)) : null;
 
 /**
+ * Returns the byte ranges to fetch for an extent. That is normally one range. An extent that is still in memory has its
+ * bytes in `records`, and needs no range. A single record larger than PART_BYTES needs several.
+ */
+export function rangesOf(extent: Extent): DataBlobRange[] {
+  const { dataBlob, offset, bytes, records } = extent;
+  if (records !== undefined) return [];
+  const step = isLong(extent) ? PART_BYTES : bytes;
+  const ranges: DataBlobRange[] = [];
+  for (let at = 0; at < bytes; at += step)
+    ranges.push({ dataBlob, offset: offset + at, length: Math.min(step, bytes - at) });
+  return ranges;
+}
+
+/**
  * Returns the `extent.count` records at the start of `bytes`. Records that were stored without a time get their time
  * filled in (see records.ts). Throws CORRUPT if the bytes do not match the extent.
  */
-export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
+export const recordsOf = (extent: Extent, bytes: Uint8Array): Uint8Array =>
+  fillInTimes(storedRecordsOf(extent, bytes), extent.oldestMillis);
+
+/** Like `recordsOf`, but leaves the records as they were stored, so a record may have the time 0. */
+export function storedRecordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
   const length = lengthOf(bytes, extent.count);
-  const records = length === null ? null : fillInTimes(bytes.subarray(0, length), extent.oldestMillis);
-  if (records !== null && recordTime(records, 0) === extent.oldestMillis) return records;
+  if (length !== null && length > 0 && (recordTime(bytes, 0) || extent.oldestMillis) === extent.oldestMillis)
+    return bytes.subarray(0, length);
   throw new ScriptoriumError(
     'CORRUPT',
     `data blob ${extent.dataBlob} does not contain the expected records at byte ${extent.offset}`,

@@ -5,7 +5,7 @@
  * gets a token. With that token it sends `deliver` when it passes a record to a handler. Finally it sends `ack` if the
  * record is done, or `release` if the record needs another attempt.
  *
- * A record is "pending" from its reservation until its ack. After `maxDeliveries` deliveries without an ack, it is
+ * A record is "pending" from its reservation until its ack or release. After `maxDeliveries` failed deliveries, it is
  * "exhausted", and is moved to the group's dead-letter log. Its copy there is a dead letter, or "letter" for short.
  * ../state/group.ts has the rules.
  */
@@ -31,11 +31,14 @@ export const GROUP_OPERATION = {
   longDeadLetter: 40,
   /** Turns a reservation into a delivery, which counts towards `maxDeliveries`. */
   deliver: 41,
-  /** Like `deliver`, from a consumer that handles other records at the same time. */
+  /**
+   * Like `deliver`, from a consumer that handles other records at the same time. After a `deliver` with the same token,
+   * it says that the record no longer runs alone.
+   */
   deliverShared: 42,
   /** Like `extend`, sets a new deadline for a record. Unlike `extend`, it never moves the deadline earlier. */
   renew: 43,
-  /** Gives back a record that was never passed to a handler. */
+  /** Gives back a record that no handler has begun, or whose handler a stop has cut short. No delivery is counted. */
   cancel: 44,
   sendBack: 45,
 } as const;
@@ -49,6 +52,23 @@ export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } a
 export const SEND_BACK = { needless: 0, done: 1, later: 2 } as const;
 
 export const MAX_PENDING = 10_000;
+/**
+ * A silence is a delivery whose deadline has passed without a word from its consumer (see ../state/blame.ts). After this
+ * many silences in a row, a record runs alone under all circumstances.
+ */
+export const MAX_SILENCES = 7;
+/** Each further silence divides the number of records that may run together with a suspect by this factor. */
+export const NARROWING = 4;
+
+/** Whether a record with this many silences in a row is suspected of crashing its consumers. */
+export const isSuspect = (silences: number): boolean => silences >= 2;
+
+/** The most records that may run together if one of them has `silences`, in a consumer that has room for `capacity`. */
+export function crowdLimitOf(silences: number, capacity: number): number {
+  if (!isSuspect(silences)) return Number.POSITIVE_INFINITY;
+  return silences >= MAX_SILENCES ? 1 : Math.max(1, Math.floor(capacity / NARROWING ** (silences - 1)));
+}
+
 /** The value of `from` that starts a new group at the end of its log. */
 export const FROM_END = Number.MAX_SAFE_INTEGER;
 
@@ -236,9 +256,15 @@ export type Offer = NonNullable<codec.ValueOf<typeof OFFER>>;
 
 /** Asks for the records that are reserved with this token. */
 export const RESERVED_QUERY = tagged(GROUP_QUERY.reserved, struct({ ...BY_ID, token: u64 }));
-export const RESERVED = repeated(
-  struct({ ...LOCATED, deliveries: u32, isSuspect: u8.convert((value) => value === 1, Number) }),
+/**
+ * The silences of a suspect, or 0 for any other record. Clients and state machines of version 5 know only the value 1,
+ * which means that the record must run alone. So MAX_SILENCES is written as 1.
+ */
+const SILENCES = u8.convert(
+  (value) => (value === 1 ? MAX_SILENCES : value),
+  (silences) => (silences >= MAX_SILENCES ? 1 : silences * Number(isSuspect(silences))),
 );
+export const RESERVED = repeated(struct({ ...LOCATED, deliveries: u32, silences: SILENCES }));
 export type Reserved = codec.ValueOf<typeof RESERVED>[number];
 
 /** Asks for the names of the groups of a log. The answer is encoded as `NAMES` (names.ts). */
@@ -253,7 +279,7 @@ export interface GroupStatus {
   readonly floor: number;
   /** Number of records that the group has yet to finish, including `pending` and `trimmed`. */
   readonly lag: number;
-  /** Number of records that consumers have taken and not acknowledged. */
+  /** Number of records that consumers have taken and not acknowledged, including those that wait for a retry. */
   readonly pending: number;
   /** Number of records that the log dropped before the group was done with them. See `skipTrimmed`. */
   readonly trimmed: number;
@@ -272,6 +298,6 @@ export const GROUP_STATS: codec.Codec<GroupStatus | null> = trailing(struct(STAT
 /** The answer to GROUP_QUERY.lagging: the total number of groups, and the status of the stuck or most lagging ones. */
 export const LAGGING = struct({
   count: u32,
-  lagging: repeated(struct({ log: NAME_FIELD, name: NAME_FIELD, ...STATS_FIELDS })),
+  lagging: repeated(struct({ log: NAME_FIELD, name: NAME_FIELD, ...STATS_FIELDS, waiting: u64 })),
 });
 export type Lagging = codec.ValueOf<typeof LAGGING>;

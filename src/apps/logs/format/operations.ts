@@ -12,6 +12,8 @@
  *   setCursor       log name, u64 fence, cursor
  *   basedOn         log name, u64 logId, u64 index: a precondition of the next operation (see `Fenced.basedOn`)
  *   releaseHold     no fields; ends the hold of a restored cluster, during which nothing expires
+ *   mark            u64 lane, u64 sequence: belongs to the next operation, and comes before its `basedOn`. Since
+ *                   version 6 (see `SequenceMark`).
  *
  * A cursor is a name and a `u64 position`. The interfaces `Fenced`, `Append` and `CursorMove` below explain `fence`,
  * `at` and `from`. An omitted number is written as 0, and an omitted cursor is written with an empty name.
@@ -40,6 +42,7 @@ import {
   type StreamOperation,
 } from './streams.ts';
 import { encodeTierOperation, isTierKind, isTierOperation, readTierOperation, type TierOperation } from './tiers.ts';
+import { LOGS_VERSION } from './versions.ts';
 
 export { NAME, NAME_OR_NOTHING };
 
@@ -51,6 +54,7 @@ export const OPERATION = {
   setCursor: 5,
   basedOn: 6,
   releaseHold: 7,
+  mark: 8,
 } as const;
 /** The outcome of an operation. Every status but `done` is a refusal, and means that the operation had no effect. */
 export const STATUS = {
@@ -66,6 +70,8 @@ export const STATUS = {
   owned: 7,
   /** The log is the dead-letter log of a consumer group, and accepts no other records. */
   onlyDeadLetters: 8,
+  /** The operation's `SequenceMark` does not continue its lane. */
+  outOfSequence: 9,
 } as const;
 
 /**
@@ -92,9 +98,25 @@ export interface CursorMove extends Cursor {
   readonly from?: number;
 }
 
-/** The fields of an operation that only the log's current writer may perform. */
-export interface Fenced {
+/**
+ * Makes changes depend on the changes that a client has sent before them, without waiting for their answers. A mark
+ * covers the change that carries it, and the later changes of the same log in the same command, up to that log's next
+ * mark. They are executed only if `sequence` is 1, or if all changes under the previous number have succeeded.
+ */
+export interface SequenceMark {
+  /** A random id that the client has chosen. */
+  readonly lane: number;
+  readonly sequence: number;
+}
+
+/** The fields of the operations that a client keeps in order: `acquire`, and those that have a fence. */
+interface LaneChange {
   readonly log: string;
+  readonly mark?: SequenceMark;
+}
+
+/** The fields of an operation that only the log's current writer may perform. */
+export interface Fenced extends LaneChange {
   /**
    * The writer's fencing token, from `acquire`. The operation is refused if the log now has a different fence, for
    * example because another writer has acquired the log. 0 is accepted only if no writer has acquired the log.
@@ -118,10 +140,13 @@ export type Operation =
   | (Fenced & { readonly kind: typeof OPERATION.delete })
   | (Fenced & { readonly kind: typeof OPERATION.truncatePrefix; readonly upTo: number })
   | (Fenced & { readonly kind: typeof OPERATION.setCursor; readonly cursor: Cursor })
-  | { readonly kind: typeof OPERATION.acquire; readonly log: string }
+  | (LaneChange & { readonly kind: typeof OPERATION.acquire })
   | { readonly kind: typeof OPERATION.releaseHold }
   | StreamOperation
   | TierOperation;
+
+export const isLaneChange = (operation: Operation): operation is Operation & LaneChange =>
+  'fence' in operation || operation.kind === OPERATION.acquire;
 
 export interface Answer {
   readonly status: number;
@@ -142,6 +167,7 @@ export interface Answer {
 }
 
 const ANSWER_BYTES = 10;
+const MARK_BYTES = 17;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /**
@@ -149,6 +175,14 @@ const NO_CURSOR: Cursor = { name: '', position: 0 };
  * be a view of the given buffer. Throws a RangeError if a number is not an integer from 0 to 2^53 - 1.
  */
 export function encodeOperation(operation: Operation, memory: number | Buffer = 256): Uint8Array {
+  if ('mark' in operation) {
+    const { mark, ...change } = operation;
+    const writer = new ByteWriter(MARK_BYTES);
+    writer.u8(OPERATION.mark);
+    writer.u64(mark!.lane);
+    writer.u64(mark!.sequence);
+    return Buffer.concat([writer.written(), encodeOperation(change, memory)]);
+  }
   if ('basedOn' in operation) {
     const { basedOn, ...change } = operation;
     return Buffer.concat([
@@ -185,14 +219,15 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
 
 /**
  * Decodes all operations of a command up front, so that a malformed command throws before any operation is applied.
- * Records are views of `command`. `outOfLineBytes` is the length of the command's out-of-line value.
+ * Records are views of `command`. `outOfLineBytes` is the length of the command's out-of-line value. `version` is
+ * the version of the named logs whose operations are accepted.
  */
-export function decodeCommand(command: Uint8Array, outOfLineBytes = 0): readonly Operation[] {
+export function decodeCommand(command: Uint8Array, outOfLineBytes = 0, version = LOGS_VERSION): readonly Operation[] {
   const reader = new ByteReader(command);
   const operations: Operation[] = [];
   while (reader.offset < command.length) {
     if (operations.length === MAX_OPERATIONS) throw new Error(`a command has at most ${MAX_OPERATIONS} operations`);
-    const operation = readOperation(reader);
+    const operation = readOperation(reader, version);
     const outOfLineRecords = outOfLineRecordsOf(operation);
     if (outOfLineRecords !== null && (outOfLineBytes === 0 || endOf(outOfLineRecords) > outOfLineBytes))
       // Do not reword this message. It becomes the command's replicated result, which must be the same in all versions.
@@ -246,18 +281,26 @@ function readDetails(reader: ByteReader, count: number): number[] {
   return details;
 }
 
-export function writeCursor(writer: ByteWriter, { name, position }: Cursor): void {
+function writeCursor(writer: ByteWriter, { name, position }: Cursor): void {
   writer.ascii(name);
   writer.u64(position);
 }
 
-export const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
+const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
   name: reader.ascii(pattern),
   position: reader.u64(),
 });
 
-function readOperation(reader: ByteReader): Operation {
+function readOperation(reader: ByteReader, version: number): Operation {
   const kind = reader.u8();
+  if (kind !== OPERATION.mark || version < 6) return readUnmarked(kind, reader);
+  const mark = { lane: reader.u64(), sequence: reader.u64() };
+  const operation = readUnmarked(reader.u8(), reader);
+  if (!isLaneChange(operation)) throw new Error(`operation ${operation.kind} cannot have a sequence mark`);
+  return Object.assign(operation, { mark });
+}
+
+function readUnmarked(kind: number, reader: ByteReader): Operation {
   if (kind !== OPERATION.basedOn) return readFieldsOf(kind, reader);
   const basedOn = RECORD_ID.read(reader);
   const operation = readFieldsOf(reader.u8(), reader);

@@ -26,11 +26,6 @@ export const PLAN_QUERY = tagged(
   struct({
     /** True: plans flushes. False: plans compactions and trims. */
     isFlush: flag,
-    /**
-     * True if the scribes may assemble the data blob from records that are already on their own disks. If false, every
-     * flush must carry its records.
-     */
-    isLocal: flag,
     from: POSITION,
     /** The plan ends once it has this many bytes to copy or to read. */
     enoughBytes: u32,
@@ -43,22 +38,12 @@ export const PLAN_QUERY = tagged(
 );
 export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 
-/**
- * One flush: records of one log to move from memory to a data blob. If `isPlan` is false, `content` holds the records.
- * If it is true, `content` is a `DataBlobPlan`, which tells the scribes where to find the records on their own disks.
- * (A `DataBlobPlan` is not the same as `PLAN` below, which is the answer to the query.)
- */
-const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
+/** One flush: records of one log to move from memory to a data blob. `content` holds the records. */
+const FLUSH = struct({ move: MOVE, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;
 
-/**
- * Consecutive extents of one log to merge into one.
- *
- * A fork inherits extents from its original log. An inherited extent has a "foreign end" if it goes on past the fork
- * point, with records that belong only to the original log. `hasForeignEnd` is true if one of `extents` has such an
- * end. The size of the merged extent is then unknown until the extents are read.
- */
-const COMPACTION = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: flag });
+/** Consecutive extents of one log to merge into one. */
+const COMPACTION = struct({ ...LOG_IDENTITY, extents: EXTENTS });
 export type Compaction = codec.ValueOf<typeof COMPACTION>;
 
 /**

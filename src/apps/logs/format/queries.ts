@@ -33,11 +33,14 @@ export const QUERY = {
   part: 2,
   status: 3,
   list: 4,
+  /** Has no fields. The answer is `u8 1` if a `SequenceMark` is accepted, or else `u8 0`. Earlier releases refuse it. */
+  acceptsMarks: 5,
   catalog: 16,
   plan: 17,
   flushed: 18,
   changes: 64,
   sizes: 80,
+  traces: 96,
 } as const;
 
 export interface ReadQuery {
@@ -60,7 +63,7 @@ export interface LogRecord extends RecordPlace {
    * When the record was appended, by the cluster's clock, in milliseconds since 1970. It never decreases within a log.
    */
   readonly timestampMillis: number;
-  /** The content. It is a view of a buffer that may be 1 MiB or larger, so copy it if you keep it for a long time. */
+  /** The content. You may keep it: it holds at most 8 KiB of memory, or four times its size. */
   readonly bytes: Uint8Array;
 }
 

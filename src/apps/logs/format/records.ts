@@ -11,7 +11,7 @@ import { u32At } from '../../../wire/byte-reader.ts';
 import { putU64 } from '../../../wire/byte-writer.ts';
 
 export const RECORD_HEADER_BYTES = 12;
-export const TIME_OFFSET = 4;
+const TIME_OFFSET = 4;
 
 /** Offset of the record after the one at `offset`. */
 export const recordAfter = (bytes: Uint8Array, offset: number): number =>

@@ -66,13 +66,13 @@ function readExtent(reader: ByteReader): Extent {
   return dataBlob === IN_MEMORY ? { records: reader.raw(bytes), ...extent } : extent;
 }
 
-export const EXTENTS = list(
-  u32,
-  custom(readExtent, (writer, extent) => {
-    EXTENT.write(writer, extent);
-    if (extent.records !== undefined) writer.raw(extent.records);
-  }),
-);
+/** An extent, followed by its records if it is in memory. */
+export const EXTENT_WITH_RECORDS = custom(readExtent, (writer, extent) => {
+  EXTENT.write(writer, extent);
+  if (extent.records !== undefined) writer.raw(extent.records);
+});
+
+export const EXTENTS = list(u32, EXTENT_WITH_RECORDS);
 
 /** A run that has been copied into a new data blob. */
 export const MOVE = struct({ ...LOG_IDENTITY, ...RUN });

@@ -6,7 +6,13 @@
 import type { DataBlobRange } from '../../../core/types.ts';
 import type { DataBlobStore } from '../../../net/rpc/data-blobs.ts';
 import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
-import { encodeReadTokenPage, type FlushedPage, isLong, PAGE_BYTES, PART_BYTES } from '../format/flushed-page.ts';
+import {
+  encodeReadTokenPage,
+  type FlushedPage,
+  MAX_READ_TOKEN_BYTES,
+  PAGE_BYTES,
+  rangesOf,
+} from '../format/flushed-page.ts';
 import { decodePageHead, type ReadQuery } from '../format/queries.ts';
 import type { Extent } from '../format/tiers.ts';
 
@@ -15,6 +21,13 @@ import type { Extent } from '../format/tiers.ts';
  * smaller extents most of what a client receives would be wasted.
  */
 const MIN_MEAN_BYTES = BLOB_BLOCK_BYTES;
+/**
+ * Small requests can be spread over several scribes, so a request normally has at most PAGE_BYTES. But each request
+ * costs the client more processor time than copying a MiB. So if an answer covers at least LONG_READ_BYTES, its
+ * requests are larger. With its checksums, the reply to such a request still fits into a buffer of 2 MiB.
+ */
+const LONG_READ_BYTES = 8 * PAGE_BYTES;
+const LONG_READ_REQUEST_BYTES = 2 * PAGE_BYTES - BLOB_BLOCK_BYTES;
 
 /** Resolves with an encoded `ReadTokenPage`, or with null if the worker should deliver the records itself. */
 export async function readTokenPage(
@@ -25,7 +38,8 @@ export async function readTokenPage(
   const extents = wantedOf(page, query);
   const bytes = extents.reduce((sum, extent) => sum + extent.bytes, 0);
   if (extents.length === 0 || bytes < MIN_MEAN_BYTES * extents.length) return null;
-  const readTokens = await Promise.all(requestsFor(extents).map((ranges) => dataBlobs.readTokenFor(ranges)));
+  const requests = requestsFor(extents, bytes < LONG_READ_BYTES ? PAGE_BYTES : LONG_READ_REQUEST_BYTES);
+  const readTokens = await Promise.all(requests.map((ranges) => dataBlobs.readTokenFor(ranges)));
   if (!readTokens.every((readToken) => readToken !== null)) return null;
   const tail =
     extents.length === page.extents.length && bytes + page.tail.length <= PAGE_BYTES ? page.tail : new Uint8Array(0);
@@ -49,7 +63,7 @@ function wantedOf(
   const wanted: Extent[] = [];
   let bytes = 0;
   for (const extent of extents) {
-    if (bytes > 0 && bytes + extent.bytes > readTokenBytes) break;
+    if (bytes > 0 && bytes + extent.bytes > Math.min(readTokenBytes, MAX_READ_TOKEN_BYTES)) break;
     if (extent.firstIndex + extent.count > end || extent.count > limit) break;
     wanted.push(extent);
     bytes += extent.bytes;
@@ -58,32 +72,16 @@ function wantedOf(
 }
 
 /**
- * Returns the byte ranges to fetch for an extent. That is normally one range. An extent that is still in memory has its
- * bytes in `records`, and needs no range. A single record larger than PART_BYTES needs several.
- */
-function rangesOf(extent: Extent): DataBlobRange[] {
-  const { dataBlob, offset, bytes, records } = extent;
-  const step = isLong(extent) ? PART_BYTES : bytes;
-  const length = records === undefined ? Math.ceil(bytes / step) : 0;
-  return Array.from({ length }, (_, at) => ({
-    dataBlob,
-    offset: offset + at * step,
-    length: Math.min(step, bytes - at * step),
-  }));
-}
-
-/**
  * Groups the byte ranges of the extents into requests to the scribes. Each request gets one read token. A request has
- * at most PAGE_BYTES, unless it consists of one larger range. Small requests can be spread over several scribes, and do
- * not delay a scribe's appends for long.
+ * at most `maxBytes`, unless it consists of one larger range.
  */
-function requestsFor(extents: readonly Extent[]): DataBlobRange[][] {
+function requestsFor(extents: readonly Extent[], maxBytes: number): DataBlobRange[][] {
   const requests: DataBlobRange[][] = [];
   let bytes = Number.POSITIVE_INFINITY;
   for (const { dataBlob, offset, length } of extents.flatMap(rangesOf)) {
     // Scribes send whole blocks, which can add almost one block at each end of the range.
     const inBlocks = length + 2 * BLOB_BLOCK_BYTES;
-    if (bytes + inBlocks > PAGE_BYTES) {
+    if (bytes + inBlocks > maxBytes) {
       requests.push([]);
       bytes = 0;
     }

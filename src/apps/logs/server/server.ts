@@ -12,6 +12,7 @@
  * - tiers/flusher.ts flushes and compacts records, on the leader only.
  */
 
+import type { Bound } from '../../../base/alarms/bounds.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
 import type {
@@ -39,6 +40,7 @@ import {
 } from '../format/queries.ts';
 import { DUE, DUE_QUERY, STREAM_OPERATION } from '../format/streams.ts';
 import { ChangeNotifier } from './change-notifier.ts';
+import { DiskBound } from './disk-bound.ts';
 import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { type LogsStatus, logsMetrics, logsStatus, updateLogsAlarms } from './status.ts';
@@ -66,6 +68,7 @@ export class LogServer implements BuiltInService {
   readonly #consumers: WaitingConsumers;
   readonly #summary: LogSummary;
   readonly #notifier: ChangeNotifier;
+  readonly #diskBound: DiskBound;
   #isSweepPlanned = false;
   /** Whether expiry is on hold after a restore, as last reported by the state machine. */
   #isHeld = false;
@@ -85,6 +88,7 @@ export class LogServer implements BuiltInService {
     };
     this.#pages = new PageReader(host.dataBlobs, host.barrier);
     this.#flusher = new Flusher(host);
+    this.#diskBound = new DiskBound(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters);
     this.#summary = new LogSummary(
       host.readApplied,
@@ -110,7 +114,11 @@ export class LogServer implements BuiltInService {
   }
 
   metrics(): readonly ServiceMetric[] {
-    return logsMetrics(this.#summary.status, this.#flusher.sentDataBlobs);
+    return logsMetrics(this.#summary.status);
+  }
+
+  measureBounds(): readonly Bound[] {
+    return this.#diskBound.measure(this.#summary.status);
   }
 
   admit(bytes: number): string | null {

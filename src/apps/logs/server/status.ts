@@ -36,6 +36,8 @@ export interface GroupStats extends GroupStatus {
   readonly log: string;
   /** The group's name within that log. */
   readonly name: string;
+  /** The part of `pending` that has failed and waits for a retry. Absent in older versions. */
+  readonly waiting?: number;
 }
 
 /**
@@ -166,8 +168,9 @@ function describeLogs(logs: LogsStatus): string {
   return parts.join('; ');
 }
 
-function describeGroup({ log, name, lag, pending, deadLetters, trimmed, refused }: GroupStats): string {
+function describeGroup({ log, name, lag, pending, waiting = 0, deadLetters, trimmed, refused }: GroupStats): string {
   const parts = [`lag ${formatCount(lag)}`, `${formatCount(pending)} pending`];
+  if (waiting > 0) parts.push(`${formatCount(waiting)} of them waiting for a retry`);
   if (deadLetters > 0) parts.push(`${formatCounted(deadLetters, 'dead letter')} so far`);
   if (refused > 0) parts.push(`${formatCount(refused)} refused by the dead-letter log`);
   if (trimmed > 0) parts.push(`STOPPED: ${formatCount(trimmed)} trimmed before being processed; call skipTrimmed()`);
@@ -225,21 +228,24 @@ const logTables = (logs: LogsStatus): readonly StatusTable[] => [
   ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
 ];
 
-export function logsMetrics(logs: LogsStatus, sentDataBlobs: number): readonly ServiceMetric[] {
-  const of = (field: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
-    logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[field] })) ?? [];
+export function logsMetrics(logs: LogsStatus): readonly ServiceMetric[] {
+  const of = (field: 'lag' | 'pending' | 'waiting' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
+    logs.groups?.lagging.map((group) => ({
+      labels: { log: group.log, group: group.name },
+      value: group[field] ?? 0,
+    })) ?? [];
   return [
-    counter(
-      'scriptorium_worker_sent_data_blobs_total',
-      'Data blobs that were sent to the scribes, because too few could assemble them.',
-      sentDataBlobs,
-    ),
     gauge('scriptorium_worker_groups', 'Consumer groups that exist.', logs.groups?.count ?? 0),
     gauge('scriptorium_worker_group_lag_records', 'Records that a consumer group is not done with.', of('lag')),
     gauge(
       'scriptorium_worker_group_pending_records',
       'Records that are delivered and not acknowledged.',
       of('pending'),
+    ),
+    gauge(
+      'scriptorium_worker_group_waiting_records',
+      'Pending records that have failed and wait for a retry.',
+      of('waiting'),
     ),
     gauge(
       'scriptorium_worker_group_trimmed_records',

@@ -1,9 +1,10 @@
 /**
  * The replicated state of one consumer group. The group stores the index of the first record that no consumer has taken
- * yet. It also tracks the "pending" records, which were taken but not acknowledged. It never stores a record's bytes.
+ * yet. It also tracks the records that were taken but not acknowledged. It never stores a record's bytes.
  *
  * A record goes through these steps:
  * 1. A consumer reserves the record, and gets a token: a number that it must present in later operations on the record.
+ *    The record is now "pending".
  * 2. The consumer reports a delivery, which means that it passes the record to a handler. Only deliveries count towards
  *    `maxDeliveries`; reservations do not.
  * 3. The consumer acknowledges the record, which finishes it, or releases the record for another attempt.
@@ -11,21 +12,24 @@
  * A consumer learns that there is work from an "offer", which a worker sends to it (see `offer`).
  *
  * Reservations and deliveries have deadlines. Once its deadline has passed, a record is "due" and can be reserved
- * again. If a delivery misses its deadline, the record may have crashed its consumer. The record is then a "suspect",
- * and is reserved only on its own, never together with other records.
+ * again. If a delivery misses its deadline, the record may have crashed its consumer. blame.ts says what follows.
+ *
+ * At most `maxPending` records are pending. A released record is not among them: it is "waiting" (waiting-records.ts)
+ * until a consumer reserves it again, so that failing records cannot keep new records out. Due retries and new records
+ * take turns, so that neither starves the other. (In version 5 of the named logs, a released record stays pending.)
  *
  * A record that has used up `maxDeliveries` is "exhausted". It is copied to the dead-letter log, and the copy is called
  * a "letter". A user can later "send back" a letter, which makes the group deliver the letter's record again.
  */
-import type { ByteReader } from '../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../wire/byte-writer.ts';
+import { type Checksum, ownedBy } from '../../../node/machine/freezing/checksum.ts';
+import type { Member, Partition } from '../../../node/machine/freezing/partitions.ts';
 import {
-  DEAD_LETTER_RANGE,
+  crowdLimitOf,
   type DeadLetterRange,
   GROUP_OPERATION,
-  GROUP_SETTINGS,
   type GroupSettings,
   type GroupStatus,
+  isSuspect,
   type Located,
   MAX_PENDING,
   type Offer,
@@ -34,7 +38,17 @@ import {
   type SendBack,
   type Settle,
 } from '../format/groups.ts';
-import { NAME } from '../format/names.ts';
+import { type Attempts, type BlameRules, blameRulesOf } from './blame.ts';
+import {
+  hashOfLetters,
+  hashOfPending,
+  hashOfProgress,
+  hashOfSentBack,
+  hashOfSettings,
+  type Row,
+  type RowOf,
+} from './snapshot/rows.ts';
+import { type WaitingRecord, WaitingRecords } from './waiting-records.ts';
 
 /** The range of indexes that a log currently holds. */
 export interface Span {
@@ -43,33 +57,40 @@ export interface Span {
 }
 
 interface Logs {
+  readonly version: number;
   at(name: string): { readonly id: number; readonly records: Span };
 }
 
-interface Pending {
-  deliveries: number;
-  /**
-   * The token of the current delivery, with which its consumer can acknowledge or release the record; 0 if there is
-   * none.
-   */
-  token: number;
+/** What all groups keep up to date together. */
+export interface Totals {
+  /** The number of waiting records. */
+  readonly waiting: { count: number };
+  /** The running checksum of the groups, against which a snapshot is checked (snapshot/rows.ts). */
+  readonly checksum: Checksum;
+}
+
+interface Pending extends Attempts {
+  readonly index: number;
   /** The token of the current reservation, with which its consumer can begin the next delivery; 0 if there is none. */
   reservation: number;
   /**
    * The time from which the record is due, so that any consumer may reserve it. This is the deadline of the current
-   * reservation or delivery, or the end of the delay that a consumer asked for when it released the record.
+   * reservation or delivery. In version 5 it can also be the end of the delay of a released record.
    */
   dueMillis: number;
   /** The last attempt to move the record to the dead-letter log did not succeed. */
   isRefused: boolean;
-  isSuspect: boolean;
-  /**
-   * True if the record gets one more delivery, even at `maxDeliveries`. The record is excused because its latest
-   * delivery may not have reached the handler (see `settle`).
-   */
-  isExcused: boolean;
+  /** The hash with which the record counts in the group's checksum. */
+  hash: number;
 }
 
+/** A group takes no new records while this many of its records are waiting. */
+export const MAX_WAITING = 1_000_000;
+/**
+ * While this many records are waiting in all groups together, the limit of each group is its `maxPending`. So groups
+ * whose records fail cannot stop a group whose records succeed.
+ */
+export const MAX_WAITING_IN_ALL = 4_000_000;
 /**
  * Maximum number of exhausted records in an offer. The consumer that gets the offer moves these records to the
  * dead-letter log, and holds all their bytes in memory while it does so.
@@ -78,21 +99,43 @@ const MAX_EXHAUSTED_OFFERED = 32;
 /** A `dueMillis` that has passed on every clock, even on a worker whose clock is behind the leader's. */
 const AT_ONCE = 0;
 
-/**
- * Whether a due record is a suspect, which must be reserved on its own. A due record that still has a delivery's token
- * is a suspect too, because that delivery reached its deadline with no response.
- */
-const comesAlone = ({ isSuspect, token }: Pending): boolean => isSuspect || token !== 0;
+const pendingAfter = (index: number, deliveries: number, excused: number): Pending => ({
+  index,
+  deliveries,
+  token: 0,
+  isShared: false,
+  silences: 0,
+  excused,
+  reservation: 0,
+  dueMillis: AT_ONCE,
+  isRefused: false,
+  hash: 0,
+});
 
-export class Group {
+export class Group implements Member {
   readonly id: number;
+  /** The name of the group's log. */
+  readonly log: string;
   readonly name: string;
-  settings: GroupSettings;
+  partition: Partition | null = null;
+  slot = 0;
+  freezes = 0;
+  #settings: GroupSettings;
   /** Index of the first record that no consumer has taken yet. */
   #nextIndex: number;
   readonly #logs: Logs;
-  /** The pending records by index. They are in ascending order, except for records that were sent back. */
+  readonly #blame: BlameRules;
+  /** The pending records by index, in the order in which they became pending. */
   readonly #pending = new Map<number, Pending>();
+  readonly #waiting: WaitingRecords;
+  readonly #totals: Totals;
+  /** Whether a due retry goes before a new record, when the next record is reserved. */
+  #isRetryTurn = true;
+  /**
+   * The time of the latest release. A worker whose clock is behind the leader's knows from this time that a record which
+   * was released without a delay is due.
+   */
+  #releasedMillis = 0;
   /** The range of the dead-letter log that holds this group's letters, except those that were sent back. */
   #letters: DeadLetterRange = { log: '', logId: 0, from: 0, end: 0 };
   /**
@@ -108,13 +151,50 @@ export class Group {
    */
   #taken = 0;
   #deadLetters = 0;
+  /** The sum of the hashes of the settings, the letters, and the pending and sent-back records. */
+  #sum: number;
+  /** What the group has last added to the checksum of all groups. */
+  #counted = 0;
+  #isDeleted = false;
 
-  constructor(logs: Logs, id: number, name: string, from: number, settings: GroupSettings) {
+  constructor(
+    logs: Logs,
+    totals: Totals,
+    start: Pick<RowOf<'group'>, 'id' | 'log' | 'name' | 'nextIndex' | 'settings'>,
+  ) {
     this.#logs = logs;
-    this.id = id;
-    this.name = name;
-    this.#nextIndex = from;
-    this.settings = settings;
+    this.#blame = blameRulesOf(logs.version);
+    this.#totals = totals;
+    this.#waiting = new WaitingRecords(totals.waiting);
+    this.id = start.id;
+    this.log = start.log;
+    this.name = start.name;
+    this.#nextIndex = start.nextIndex;
+    this.#settings = start.settings;
+    this.#sum = (hashOfSettings(this.#settings) + hashOfLetters(this.#letters)) | 0;
+    this.#recount();
+  }
+
+  get settings(): GroupSettings {
+    return this.#settings;
+  }
+
+  configure(settings: GroupSettings): void {
+    this.#count(hashOfSettings(settings) - hashOfSettings(this.#settings));
+    this.#settings = settings;
+    this.#recount();
+  }
+
+  /** The number of records that wait for their retry. */
+  get waiting(): number {
+    return this.#waiting.size;
+  }
+
+  /** Must be called when the group is deleted, so that its records no longer count towards MAX_WAITING_IN_ALL. */
+  deleted(): void {
+    this.#waiting.clear();
+    this.#isDeleted = true;
+    this.#recount();
   }
 
   get letters(): DeadLetterRange {
@@ -137,38 +217,63 @@ export class Group {
   }
 
   /**
-   * Reserves up to `max` records, oldest first, or a single suspect. Returns whether it reserved any.
+   * Reserves up to `max` records, and returns whether it reserved any. Pending records that are due come first, because
+   * they have had their turn already. Suspects are reserved only with other suspects, and fewer at a time.
    * @param reservation The token that the consumer gets for these records.
    */
   reserve(span: Span, max: number, reservation: number, nowMillis: number): boolean {
     if (this.#trimmed(span) > 0) return false;
     const dueMillis = nowMillis + this.settings.ackMillis;
     let count = 0;
+    const claim = (record: Pending): void => {
+      record.reservation = reservation;
+      record.dueMillis = dueMillis;
+      record.isRefused = false;
+      this.#blame.reserved(record);
+      this.#rehash(record);
+      count++;
+    };
     let limit = max;
+    let hasMetSuspect = false;
     for (const record of this.#pending.values()) {
       if (count >= limit) break;
       if (record.dueMillis > nowMillis || this.#isExhausted(record)) continue;
-      const isSuspect = comesAlone(record);
-      if (isSuspect) limit = 1;
-      if (count >= limit) break;
-      Object.assign(record, { reservation, dueMillis, isRefused: false, isSuspect });
-      count++;
+      const silences = this.#blame.silencesOf(record);
+      const isOtherKind = count > 0 && isSuspect(silences) !== hasMetSuspect;
+      hasMetSuspect ||= isSuspect(silences);
+      limit = Math.min(limit, crowdLimitOf(silences, max));
+      if (isOtherKind || count >= limit) break;
+      claim(record);
     }
-    for (let left = Math.min(limit - count, this.#fresh(span)); left > 0; left--, count++) {
-      const [index = this.#nextIndex++] = this.#queued;
-      this.#queued.delete(index);
-      this.#pending.set(index, {
-        deliveries: 0,
-        token: 0,
-        reservation,
-        dueMillis,
-        isRefused: false,
-        isSuspect: false,
-        isExcused: false,
-      });
-    }
+    if (!hasMetSuspect) this.#admit(span, Math.min(max - count, this.#room), nowMillis, claim);
     this.#taken += count;
+    this.#recount();
     return count > 0;
+  }
+
+  /** Makes up to `max` records pending, by turns a due retry and a new record, and passes each to `claim`. */
+  #admit(span: Span, max: number, nowMillis: number, claim: (record: Pending) => void): void {
+    let fresh = this.#fresh(span);
+    let mayRetry = true;
+    for (let left = max; left > 0 && (mayRetry || fresh > 0); ) {
+      if (mayRetry && (this.#isRetryTurn || fresh === 0)) {
+        const retry = this.#waiting.takeDue(nowMillis);
+        mayRetry = retry !== null;
+        if (retry === null) continue;
+        const record = this.#addPending(pendingAfter(retry.index, retry.deliveries, retry.excused));
+        // `maxDeliveries` may have been lowered while the record waited. The next offer then lists it as exhausted.
+        if (this.#isExhausted(record)) this.#taken++;
+        else claim(record);
+        this.#isRetryTurn = false;
+      } else {
+        const [index = this.#nextIndex++] = this.#queued;
+        this.#queued.delete(index);
+        claim(this.#addPending(pendingAfter(index, 0, 0)));
+        fresh--;
+        this.#isRetryTurn = true;
+      }
+      left--;
+    }
   }
 
   /**
@@ -188,12 +293,11 @@ export class Group {
         break;
       case GROUP_OPERATION.deliver:
       case GROUP_OPERATION.deliverShared: {
-        // With `deliverShared`, the consumer handles several records concurrently. One of the other records may crash
-        // the consumer before this record's handler begins. With `maxDeliveries: 1`, this record would then become a
-        // dead letter without ever having been tried. So a first delivery of this kind never exhausts the record.
-        const isExcused = kind === GROUP_OPERATION.deliverShared && record.deliveries === 0;
-        if (!isDelivered)
-          Object.assign(record, { deliveries: record.deliveries + 1, token, reservation: 0, isExcused });
+        const isShared = kind === GROUP_OPERATION.deliverShared;
+        if (!isDelivered) {
+          this.#blame.delivering(record, isShared);
+          Object.assign(record, { deliveries: record.deliveries + 1, token, reservation: 0 });
+        } else if (isShared) this.#blame.shared(record);
         record.dueMillis = nowMillis + millis;
         break;
       }
@@ -204,15 +308,31 @@ export class Group {
         record.dueMillis = Math.max(record.dueMillis, nowMillis + millis);
         break;
       case GROUP_OPERATION.release:
-        Object.assign(record, { token: 0, reservation: 0, isSuspect: false, isExcused: false });
-        record.dueMillis = millis === 0 || this.#isExhausted(record) ? AT_ONCE : nowMillis + millis;
+        this.#release(index, record, millis, nowMillis);
         break;
       case GROUP_OPERATION.cancel:
-        if (isDelivered) Object.assign(record, { deliveries: record.deliveries - 1, token: 0, isExcused: true });
+        if (isDelivered) {
+          Object.assign(record, { deliveries: record.deliveries - 1, token: 0 });
+          this.#blame.cancelled(record);
+        }
         Object.assign(record, { reservation: 0, dueMillis: AT_ONCE });
         break;
     }
+    if (this.#pending.has(index)) this.#rehash(record);
+    this.#recount();
     return true;
+  }
+
+  #release(index: number, record: Pending, delayMillis: number, nowMillis: number): void {
+    Object.assign(record, { token: 0, reservation: 0, dueMillis: AT_ONCE });
+    this.#blame.released(record);
+    if (this.#isExhausted(record)) return;
+    const dueMillis = nowMillis + delayMillis;
+    if (this.#logs.version >= 6) {
+      this.#removePending(index);
+      this.#waiting.add({ index, dueMillis, deliveries: record.deliveries, excused: record.excused });
+      this.#releasedMillis = nowMillis;
+    } else if (delayMillis > 0) record.dueMillis = dueMillis;
   }
 
   /**
@@ -234,15 +354,18 @@ export class Group {
     if (record === undefined || !this.#isExhausted(record)) return false;
     if (isSecondStep ? !record.isRefused : record.dueMillis > nowMillis) return false;
     this.#taken++;
-    if (!append(record.deliveries)) {
+    const isMoved = append(record.deliveries);
+    if (isMoved) {
+      this.#deadLetters++;
+      this.#forget(index);
+      this.#noteLetter();
+    } else {
       record.dueMillis = nowMillis + this.settings.ackMillis;
       record.isRefused = true;
-      return false;
+      this.#rehash(record);
     }
-    this.#deadLetters++;
-    this.#forget(index);
-    this.#noteLetter();
-    return true;
+    this.#recount();
+    return isMoved;
   }
 
   /**
@@ -257,18 +380,27 @@ export class Group {
     const { from, end } = this.#letters;
     if (logId !== this.#letters.logId || letter < from || letter >= end) return SEND_BACK.needless;
     if (after >= from || this.#sentBack.size >= MAX_PENDING) return SEND_BACK.later;
-    this.#letters = { ...this.#letters, from: letter + 1 };
-    if (index >= this.#nextIndex || this.#pending.has(index) || this.#queued.has(index)) return SEND_BACK.needless;
-    this.#sentBack.set(index, letter);
-    this.#queued.add(index);
-    return SEND_BACK.done;
+    this.#setLetters({ ...this.#letters, from: letter + 1 });
+    const isUnfinished = this.#pending.has(index) || this.#waiting.has(index) || this.#queued.has(index);
+    const isNeeded = index < this.#nextIndex && !isUnfinished;
+    if (isNeeded) {
+      this.#setSentBack(index, letter);
+      this.#queued.add(index);
+    }
+    this.#recount();
+    return isNeeded ? SEND_BACK.done : SEND_BACK.needless;
   }
 
   /** Skips the unfinished records that were trimmed from the log, and returns their number. */
   skipTrimmed(span: Span): number {
     const count = this.#trimmed(span);
-    for (const index of this.#dropped(span)) this.#forget(index);
+    for (const index of this.#dropped(span)) {
+      this.#forget(index);
+      this.#waiting.delete(index);
+    }
+    this.#waiting.deleteBelow(span.firstIndex, (index) => this.#sentBack.has(index));
     this.#nextIndex = Math.max(this.#nextIndex, span.firstIndex);
+    this.#recount();
     return count;
   }
 
@@ -278,18 +410,23 @@ export class Group {
     let ready = 0;
     let dueMillis = 0;
     // `limit` keeps the offer from promising more records than one call of `reserve` can take. `reserve` takes either
-    // the records before a suspect, or the suspect alone. If the offer promised more, the worker would wait for the
+    // the records before a suspect, or perhaps only the suspect. If the offer promised more, the worker would wait for the
     // same consumer to take the rest.
     let limit = Number.POSITIVE_INFINITY;
     for (const [index, record] of this.#pending) {
       if (record.dueMillis > nowMillis) dueMillis = Math.min(dueMillis || record.dueMillis, record.dueMillis);
       else if (!this.#isExhausted(record)) {
-        if (comesAlone(record)) limit = Math.min(limit, ready || 1);
+        if (isSuspect(this.#blame.silencesOf(record))) limit = Math.min(limit, ready || 1);
         ready++;
       } else if (exhausted.length < MAX_EXHAUSTED_OFFERED) exhausted.push(this.#locate(span, index));
     }
+    const knownMillis = Math.max(nowMillis, this.#releasedMillis);
+    const retryMillis = this.#waiting.earliestMillis;
+    if (retryMillis > knownMillis && this.#waiting.size > 0)
+      dueMillis = Math.min(dueMillis || retryMillis, retryMillis);
+    const fresh = Math.min(this.#room, this.#fresh(span));
     const counts = {
-      ready: Math.min(limit, ready + this.#fresh(span)),
+      ready: Math.min(limit, ready + fresh + this.#waiting.countDue(knownMillis, this.#room - fresh)),
       trimmed: this.#trimmed(span),
       taken: this.#taken,
     };
@@ -298,13 +435,16 @@ export class Group {
 
   reserved(span: Span, token: number): Reserved[] {
     const found: Reserved[] = [];
-    for (const [index, { reservation, deliveries, isSuspect }] of this.#pending)
-      if (reservation === token) found.push({ deliveries, isSuspect, ...this.#locate(span, index) });
-    return found;
+    for (const [index, record] of this.#pending) {
+      if (record.reservation !== token) continue;
+      const silences = this.#blame.silencesOf(record);
+      found.push({ deliveries: record.deliveries, silences, ...this.#locate(span, index) });
+    }
+    return found.sort((one, other) => one.index - other.index);
   }
 
   lag({ nextIndex }: Span): number {
-    return this.#pending.size + this.#queued.size + Math.max(0, nextIndex - this.#nextIndex);
+    return this.#pending.size + this.#waiting.size + this.#queued.size + Math.max(0, nextIndex - this.#nextIndex);
   }
 
   /**
@@ -312,8 +452,10 @@ export class Group {
    * does not lower it, because the record's bytes can be read from its dead letter.
    */
   get floor(): number {
-    for (const index of this.#pending.keys()) if (!this.#sentBack.has(index)) return index - 1;
-    return this.#nextIndex - 1;
+    let lowest = this.#nextIndex;
+    for (const index of this.#pending.keys()) if (index < lowest && !this.#sentBack.has(index)) lowest = index;
+    for (const index of this.#waiting.indexes()) if (!this.#sentBack.has(index)) return Math.min(lowest, index) - 1;
+    return lowest - 1;
   }
 
   /**
@@ -329,51 +471,122 @@ export class Group {
   status(span: Span): GroupStatus {
     let refused = 0;
     for (const { isRefused } of this.#pending.values()) refused += Number(isRefused);
-    const counts = { lag: this.lag(span), pending: this.#pending.size, trimmed: this.#trimmed(span), refused };
+    const pending = this.#pending.size + this.#waiting.size;
+    const counts = { lag: this.lag(span), pending, trimmed: this.#trimmed(span), refused };
     return { floor: this.floor, ...counts, deadLetters: this.#deadLetters };
   }
 
-  write(writer: ByteWriter): void {
-    writer.u64(this.id);
-    writer.ascii(this.name);
-    writer.u64(this.#nextIndex);
-    GROUP_SETTINGS.write(writer, this.settings);
-    writer.u64(this.#taken);
-    writer.u64(this.#deadLetters);
-    DEAD_LETTER_RANGE.write(writer, this.#letters);
-    writer.u32(this.#sentBack.size);
-    for (const pair of this.#sentBack) for (const value of pair) writer.u64(value);
-    for (const [index, record] of this.#pending) {
-      for (const value of [index, record.deliveries, record.token, record.reservation, record.dueMillis])
-        writer.u64(value);
-      for (const flag of [record.isRefused, record.isSuspect, record.isExcused]) writer.u8(Number(flag));
-    }
+  /** Returns the group's rows of a snapshot as they are now. Later changes do not affect the result. */
+  rows(): Iterable<Row> {
+    const { id: owner, log, name, settings, letters } = this;
+    const group: Row = { kind: 'group', id: owner, log, name, settings, letters, ...this.#progress };
+    const pending = Array.from(this.#pending.values(), (record): Row => {
+      const { index, deliveries, token, reservation, dueMillis, isRefused, isShared, silences, excused } = record;
+      return {
+        kind: 'pending',
+        owner,
+        index,
+        deliveries,
+        token,
+        reservation,
+        dueMillis,
+        isRefused,
+        isShared,
+        silences,
+        excused,
+      };
+    });
+    const sentBack = Array.from(this.#sentBack, ([index, letter]): Row => ({ kind: 'sentBack', owner, index, letter }));
+    return rowsOfGroup(owner, [group, ...pending], this.#waiting.copy(), sentBack);
   }
 
-  /** Reads what `write` wrote, up to the end of `reader`. */
-  static read(logs: Logs, reader: ByteReader): Group {
-    const group = new Group(logs, reader.u64(), reader.ascii(NAME), reader.u64(), GROUP_SETTINGS.read(reader));
-    group.#taken = reader.u64();
-    group.#deadLetters = reader.u64();
-    group.#letters = DEAD_LETTER_RANGE.read(reader);
-    for (let left = reader.u32(); left > 0; left--) group.#sentBack.set(reader.u64(), reader.u64());
-    while (!reader.isAtEnd)
-      group.#pending.set(reader.u64(), {
-        deliveries: reader.u64(),
-        token: reader.u64(),
-        reservation: reader.u64(),
-        dueMillis: reader.u64(),
-        isRefused: reader.flag(),
-        isSuspect: reader.flag(),
-        isExcused: reader.flag(),
-      });
-    for (const index of group.#sentBack.keys()) if (!group.#pending.has(index)) group.#queued.add(index);
-    return group;
+  /** Fills a new group from its rows, one after the other. */
+  restore(row: RowOf<'group' | 'pending' | 'waiting' | 'sentBack'>): void {
+    switch (row.kind) {
+      case 'group':
+        this.#taken = row.taken;
+        this.#deadLetters = row.deadLetters;
+        this.#isRetryTurn = row.isRetryTurn;
+        this.#releasedMillis = row.releasedMillis;
+        this.#setLetters(row.letters);
+        break;
+      case 'pending': {
+        const { index, deliveries, excused, token, reservation, dueMillis, isRefused, isShared, silences } = row;
+        const attempt = { token, reservation, dueMillis, isRefused, isShared, silences };
+        this.#addPending(Object.assign(pendingAfter(index, deliveries, excused), attempt));
+        break;
+      }
+      case 'waiting':
+        this.#waiting.add(row);
+        break;
+      case 'sentBack':
+        this.#setSentBack(row.index, row.letter);
+        if (!this.#pending.has(row.index) && !this.#waiting.has(row.index)) this.#queued.add(row.index);
+        break;
+    }
+    this.#recount();
+  }
+
+  get #progress() {
+    return {
+      nextIndex: this.#nextIndex,
+      taken: this.#taken,
+      deadLetters: this.#deadLetters,
+      isRetryTurn: this.#isRetryTurn,
+      releasedMillis: this.#releasedMillis,
+    };
+  }
+
+  /** Brings the checksum of all groups up to date. Each public method that changes the group must end with this. */
+  #recount(): void {
+    const sum = hashOfProgress(this.#progress) + this.#sum + this.#waiting.checksum;
+    const term = this.#isDeleted ? 0 : ownedBy(this.id, sum);
+    this.#totals.checksum.add(term - this.#counted);
+    this.#counted = term;
+  }
+
+  #count(change: number): void {
+    this.#sum = (this.#sum + change) | 0;
+  }
+
+  /** Must be called after each change of a pending record. */
+  #rehash(record: Pending): void {
+    const hash = hashOfPending(record);
+    this.#count(hash - record.hash);
+    record.hash = hash;
+  }
+
+  #addPending(record: Pending): Pending {
+    this.#pending.set(record.index, record);
+    this.#rehash(record);
+    return record;
+  }
+
+  #removePending(index: number): void {
+    const record = this.#pending.get(index);
+    if (record === undefined) return;
+    this.#pending.delete(index);
+    this.#count(-record.hash);
+  }
+
+  #setLetters(letters: DeadLetterRange): void {
+    this.#count(hashOfLetters(letters) - hashOfLetters(this.#letters));
+    this.#letters = letters;
+  }
+
+  #setSentBack(index: number, letter: number): void {
+    const old = this.#sentBack.get(index);
+    this.#count(hashOfSentBack(index, letter) - (old === undefined ? 0 : hashOfSentBack(index, old)));
+    this.#sentBack.set(index, letter);
   }
 
   #forget(index: number): void {
-    this.#pending.delete(index);
-    if (this.#sentBack.delete(index)) this.#queued.delete(index);
+    this.#removePending(index);
+    const letter = this.#sentBack.get(index);
+    if (letter === undefined) return;
+    this.#count(-hashOfSentBack(index, letter));
+    this.#sentBack.delete(index);
+    this.#queued.delete(index);
   }
 
   /**
@@ -384,34 +597,41 @@ export class Group {
     const log = this.settings.deadLetter;
     const { id: logId, records } = this.#logs.at(log);
     const isSame = logId === this.#letters.logId;
-    if (!isSame) for (const index of this.#sentBack.keys()) this.#sentBack.set(index, 0);
+    if (!isSame) for (const index of this.#sentBack.keys()) this.#setSentBack(index, 0);
     const from = isSame && this.#hasLetters() ? this.#letters.from : records.nextIndex - 1;
-    this.#letters = { log, logId, from, end: records.nextIndex };
+    this.#setLetters({ log, logId, from, end: records.nextIndex });
   }
 
   #locate({ firstIndex }: Span, index: number): Located {
     return { index, letter: index < firstIndex ? (this.#sentBack.get(index) ?? 0) : 0 };
   }
 
-  /** Returns how many more records could become pending now, within `maxPending`. */
+  /** How many more records could become pending now, within `maxPending`. */
+  get #room(): number {
+    return Math.max(0, this.settings.maxPending - this.#pending.size);
+  }
+
+  /** Returns the number of new or sent-back records that may be handed out, if there is room. */
   #fresh({ nextIndex }: Span): number {
-    const waiting = this.#queued.size + Math.max(0, nextIndex - this.#nextIndex);
-    return Math.max(0, Math.min(waiting, this.settings.maxPending - this.#pending.size));
+    const { maxPending } = this.settings;
+    // `maxPending: 1` promises that records are handled in order, so no record may overtake a waiting record.
+    const limit = maxPending === 1 || this.#totals.waiting.count >= MAX_WAITING_IN_ALL ? maxPending : MAX_WAITING;
+    return this.#waiting.size >= limit ? 0 : this.#queued.size + Math.max(0, nextIndex - this.#nextIndex);
   }
 
   /** Returns the number of records that were trimmed before the group finished them. */
   #trimmed(span: Span): number {
-    return Math.max(0, span.firstIndex - this.#nextIndex) + this.#dropped(span).length;
+    let waiting = this.#waiting.countBelow(span.firstIndex);
+    // A record that was sent back can still be read from its letter. `#dropped` lists it if the letter is gone too.
+    if (waiting > 0)
+      for (const index of this.#sentBack.keys()) if (index < span.firstIndex && this.#waiting.has(index)) waiting--;
+    return Math.max(0, span.firstIndex - this.#nextIndex) + waiting + this.#dropped(span).length;
   }
 
   /** Returns the pending or sent-back records whose bytes are in neither the group's log nor the dead-letter log. */
   #dropped({ firstIndex }: Span): number[] {
     const dropped: number[] = [];
-    for (const index of this.#pending.keys()) {
-      if (this.#sentBack.has(index)) continue;
-      if (index >= firstIndex) break;
-      dropped.push(index);
-    }
+    for (const index of this.#pending.keys()) if (index < firstIndex && !this.#sentBack.has(index)) dropped.push(index);
     const { id, records } = this.#logs.at(this.#letters.log);
     for (const [index, letter] of this.#sentBack) {
       if (id === this.#letters.logId && letter >= records.firstIndex) break;
@@ -420,7 +640,20 @@ export class Group {
     return dropped;
   }
 
-  #isExhausted({ deliveries, isExcused }: Pending): boolean {
-    return this.settings.maxDeliveries !== 0 && deliveries >= this.settings.maxDeliveries && !isExcused;
+  #isExhausted(record: Pending): boolean {
+    return this.settings.maxDeliveries !== 0 && this.#blame.failuresOf(record) >= this.settings.maxDeliveries;
   }
+}
+
+/** There may be a million waiting records, so their rows are made only when they are read. */
+function* rowsOfGroup(
+  owner: number,
+  before: readonly Row[],
+  waiting: Iterable<WaitingRecord>,
+  after: readonly Row[],
+): Generator<Row, void> {
+  yield* before;
+  for (const { index, dueMillis, deliveries, excused } of waiting)
+    yield { kind: 'waiting', owner, index, dueMillis, deliveries, excused };
+  yield* after;
 }

@@ -3,9 +3,14 @@
  * the limits on their number, and routes operations and queries to the right `Group` (group.ts).
  */
 
+import type { Bound } from '../../../base/alarms/bounds.ts';
+import { Fullest } from '../../../base/alarms/fullest.ts';
 import type { EntryContext } from '../../../node/machine/contract.ts';
+import { Checksum } from '../../../node/machine/freezing/checksum.ts';
+import { isBoundary, Partitions } from '../../../node/machine/freezing/partitions.ts';
+import { frozenValue, joinFrozen } from '../../../node/machine/freezing/pieces.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   FROM_END,
@@ -30,17 +35,29 @@ import {
 import { NAME, NAMES } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
 import type { NewRecords } from '../format/out-of-line.ts';
-import { Group, type Span } from './group.ts';
+import type { Retention } from '../format/tiers.ts';
+import {
+  ALL_WAITING_RETRIES,
+  boundOfLog,
+  DEAD_LETTERS,
+  GROUP_RESERVATIONS,
+  GROUPS_OF_LOG,
+  WAITING_RETRIES,
+} from './bounds.ts';
+import { Group, MAX_WAITING, MAX_WAITING_IN_ALL, type Span, type Totals } from './group.ts';
+import { formatOf, misplacedRow, ROW, type RowOf } from './snapshot/rows.ts';
+import { type Items, itemsOf } from './snapshot/version-5.ts';
 
 /** The part of the table of named logs (table.ts) that groups use. */
 interface Logs {
+  readonly version: number;
   readonly ledger: { readonly admitsCopies: boolean };
   readonly streams: { isJson(id: number): boolean; declareJson(name: string): void };
   at(name: string): {
     readonly id: number;
     readonly isClosed: boolean;
     readonly isOwned: boolean;
-    readonly records: Span;
+    readonly records: Span & { readonly retention: Retention };
   };
   appendDeadLetter(name: string, records: NewRecords, context: EntryContext): boolean;
 }
@@ -48,14 +65,21 @@ interface Logs {
 const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDeliveries: 0, deadLetter: '' };
 const MAX_GROUPS_IN_LOG = 100;
 /**
- * The limit for the sum of `maxPending` over all groups. (`maxPending` is how many unacknowledged records a group may
- * have.) Opening a group reserves its full `maxPending`, used or not, so that no other group can starve it later.
+ * `total` limits the sum of `maxPending` over all groups. (`maxPending` is how many unacknowledged records a group may
+ * have.) Opening a group reserves its full `maxPending`, used or not, so that no other group can starve it later. A
+ * group with a smaller `maxPending` still reserves `least`, which caps the number of groups.
  */
-const MAX_RESERVED = 1_000_000;
-/** A group with a smaller `maxPending` still counts this much towards MAX_RESERVED. This caps the number of groups. */
-const MIN_RESERVED = 100;
+const RESERVATIONS = { total: 50_000_000, least: 1000 };
+const RESERVATIONS_IN_VERSION_5 = { total: 1_000_000, least: 100 };
+/**
+ * The limit of the bound `dead-letters`. It is not enforced, because a refused letter would hold up its group, and a
+ * dropped letter would be lost. A log with this many letters and no retention has most likely been forgotten.
+ */
+const MANY_DEAD_LETTERS = 1_000_000;
 /** Maximum number of groups that a worker's status lists. */
 const MAX_SHOWN = 20;
+
+const FORMAT = formatOf('the consumer groups', (group: Group) => group.rows());
 
 export class Groups {
   readonly #logs: Logs;
@@ -66,11 +90,48 @@ export class Groups {
    */
   #byLetterLog: Map<string, Set<Group>> | null = null;
   #reserved = 0;
+  readonly #mostGroups = new Fullest(MAX_GROUPS_IN_LOG);
+  readonly #mostLetters = new Fullest(MANY_DEAD_LETTERS);
+  readonly #totals: Totals = { waiting: { count: 0 }, checksum: new Checksum() };
+  readonly #partitions = new Partitions(FORMAT);
+  /** During a restore, the group to which the next rows belong. */
+  #restoring: Group | null = null;
+  readonly #mostWaiting = new Fullest(MAX_WAITING);
   /** The last number that `#nextNumber` has returned. */
   #lastNumber = 0;
 
   constructor(logs: Logs) {
     this.#logs = logs;
+  }
+
+  measureBounds(): readonly Bound[] {
+    const mostWaiting = this.#mostWaiting.find();
+    return [
+      { ...WAITING_RETRIES, used: mostWaiting?.used ?? 0, limit: MAX_WAITING, fullest: mostWaiting?.name },
+      { ...ALL_WAITING_RETRIES, used: this.#totals.waiting.count, limit: MAX_WAITING_IN_ALL },
+      boundOfLog(GROUPS_OF_LOG, this.#mostGroups.find(), MAX_GROUPS_IN_LOG),
+      { ...GROUP_RESERVATIONS, used: this.#reserved, limit: this.#reservations.total },
+      boundOfLog(DEAD_LETTERS, this.#mostLetters.find(), MANY_DEAD_LETTERS),
+    ];
+  }
+
+  get #reservations(): typeof RESERVATIONS {
+    return this.#logs.version >= 6 ? RESERVATIONS : RESERVATIONS_IN_VERSION_5;
+  }
+
+  #reservedBy({ maxPending }: GroupSettings): number {
+    return Math.max(this.#reservations.least, maxPending);
+  }
+
+  #waitingGrew(log: string, group: Group): void {
+    if (group.waiting > 0) this.#mostWaiting.grew(`group ${group.name} of ${log}`, () => group.waiting);
+  }
+
+  #lettersGrew(log: string): void {
+    this.#mostLetters.grew(log, () => {
+      const { firstIndex, nextIndex, retention } = this.#logs.at(log).records;
+      return retention.maxAgeMillis === undefined && retention.maxBytes === undefined ? nextIndex - firstIndex : 0;
+    });
   }
 
   apply(operation: GroupOperation, context: EntryContext): Answer {
@@ -82,6 +143,7 @@ export class Groups {
     }
     const group = this.#withId(log, operation.id);
     if (group === undefined) return { status: GROUP_STATUS.gone, value: 0 };
+    this.#partitions.changing(group);
     const { records } = this.#logs.at(log);
     switch (operation.kind) {
       case GROUP_OPERATION.receive: {
@@ -95,6 +157,11 @@ export class Groups {
         return done(group.sendBack(operation));
       case GROUP_OPERATION.skipTrimmed:
         return done(group.skipTrimmed(records));
+      case GROUP_OPERATION.release: {
+        const isReleased = group.settle(operation, context.timestampMillis);
+        this.#waitingGrew(log, group);
+        return done(Number(isReleased));
+      }
       default:
         return done(Number(group.settle(operation, context.timestampMillis)));
     }
@@ -114,9 +181,7 @@ export class Groups {
 
   #indexLetterLogs(): Map<string, Set<Group>> {
     const index = new Map<string, Set<Group>>();
-    for (const group of [...this.#byLog.values()].flat())
-      for (const name of [group.settings.deadLetter, group.letters.log])
-        index.set(name, (index.get(name) ?? new Set<Group>()).add(group));
+    for (const group of [...this.#byLog.values()].flat()) addToIndex(index, group);
     return index;
   }
 
@@ -156,45 +221,61 @@ export class Groups {
     }
   }
 
-  /** Yields the pieces of a snapshot: first `#lastNumber` and the number of groups, then one piece for each group. */
-  *snapshot(): Generator<Uint8Array, void> {
-    const head = new ByteWriter(12);
-    head.u64(this.#lastNumber);
-    head.u32([...this.#byLog.values()].flat().length);
-    yield head.written();
-    for (const [log, groups] of this.#byLog)
-      for (const group of groups) {
-        const writer = new ByteWriter(256);
-        writer.ascii(log);
-        group.write(writer);
-        yield writer.written();
-      }
+  freeze(): FrozenState {
+    const counter = frozenValue(FORMAT.name, ROW, { kind: 'groupCounter', lastNumber: this.#lastNumber });
+    return joinFrozen([counter, this.#partitions.freeze(this.#totals.checksum.value)]);
   }
 
-  restore(next: () => Uint8Array): void {
-    const head = new ByteReader(next());
-    this.#lastNumber = head.u64();
-    for (let left = head.u32(); left > 0; left--) {
-      const reader = new ByteReader(next());
-      this.#add(reader.ascii(NAME), Group.read(this.#logs, reader));
+  /** The groups, for a snapshot of version 5. */
+  get items(): Items & { readonly lastNumber: number } {
+    const groups = [...this.#byLog.values()].flat();
+    return { lastNumber: this.#lastNumber, ...itemsOf(groups, FORMAT) };
+  }
+
+  restore(row: RowOf<'groupCounter' | 'group' | 'pending' | 'waiting' | 'sentBack'>): void {
+    if (row.kind === 'groupCounter') this.#lastNumber = row.lastNumber;
+    else if (row.kind === 'group') {
+      this.#restoring = new Group(this.#logs, this.#totals, row);
+      this.#restoring.restore(row);
+      this.#add(this.#restoring);
+    } else {
+      const group = this.#restoring;
+      if (group?.id !== row.owner) throw misplacedRow();
+      group.restore(row);
+      if (row.kind === 'waiting') this.#waitingGrew(group.log, group);
     }
   }
 
   /**
    * Returns the number of groups, and the status of up to MAX_SHOWN of them. Stuck groups (see `Group.isStuck`) come
-   * first, and then those that lag most.
+   * first, then those that lag most, and then the oldest.
    */
   #lagging(): Lagging {
-    const all = [...this.#byLog].flatMap(([log, groups]) => {
+    // There may be 50,000 groups, and this runs each second. So it sorts only the groups that it shows.
+    const shown: { log: string; group: Group; records: Span; stopped: number; lag: number }[] = [];
+    let count = 0;
+    for (const [log, groups] of this.#byLog) {
       const { records } = this.#logs.at(log);
-      return groups.map((group) => {
+      for (const group of groups) {
+        count++;
         const stopped = Number(group.isStuck(records));
-        return { log, group, records, stopped, lag: group.lag(records) };
-      });
-    });
-    const shown = all.sort((one, other) => other.stopped - one.stopped || other.lag - one.lag).slice(0, MAX_SHOWN);
-    const lagging = shown.map(({ log, group, records }) => ({ log, name: group.name, ...group.status(records) }));
-    return { count: all.length, lagging };
+        const lag = group.lag(records);
+        const rank =
+          shown.findLastIndex(
+            (other) => (other.stopped - stopped || other.lag - lag || group.id - other.group.id) >= 0,
+          ) + 1;
+        if (rank === MAX_SHOWN) continue;
+        shown.splice(rank, 0, { log, group, records, stopped, lag });
+        shown.splice(MAX_SHOWN);
+      }
+    }
+    const lagging = shown.map(({ log, group, records }) => ({
+      log,
+      name: group.name,
+      waiting: group.waiting,
+      ...group.status(records),
+    }));
+    return { count, lagging };
   }
 
   /** Creates the group, or updates an existing group with the settings that are given. */
@@ -208,11 +289,13 @@ export class Groups {
       deadLetter: given.deadLetter || old.deadLetter,
     };
     if (this.#logs.at(given.deadLetter).isOwned) return { status: STATUS.owned, value: 0 };
-    const needed = reservedBy(settings) - (found === undefined ? 0 : reservedBy(old));
-    if (this.#reserved + needed > MAX_RESERVED) return { status: GROUP_STATUS.tooManyPending, value: MAX_RESERVED };
+    const needed = this.#reservedBy(settings) - (found === undefined ? 0 : this.#reservedBy(old));
+    const { total } = this.#reservations;
+    if (this.#reserved + needed > total) return { status: GROUP_STATUS.tooManyPending, value: total };
     if (found !== undefined) {
       if (settings.deadLetter !== old.deadLetter) this.#byLetterLog = null;
-      found.settings = settings;
+      this.#partitions.changing(found);
+      found.configure(settings);
       this.#reserved += needed;
       return done(found.id);
     }
@@ -221,9 +304,9 @@ export class Groups {
     // Do not create a missing log here, because its writer may want to create it as a stream with a content type.
     const { firstIndex, nextIndex } = this.#logs.at(log).records;
     const start = from === FROM_END ? nextIndex : from || firstIndex;
-    const group = new Group(this.#logs, this.#nextNumber(context), name, start, settings);
-    this.#add(log, group);
-    return done(group.id);
+    const id = this.#nextNumber(context);
+    this.#add(new Group(this.#logs, this.#totals, { id, log, name, nextIndex: start, settings }));
+    return done(id);
   }
 
   /**
@@ -247,6 +330,7 @@ export class Groups {
       if (bytes === null || !this.#logs.ledger.admitsCopies) return false;
       return append([encodeDeadLetter({ log, group: group.name, index, deliveries, bytes }, asJson)]);
     });
+    if (isMoved) this.#lettersGrew(deadLetter);
     return details.length === 0 ? done(Number(isMoved)) : { ...done(0), details };
   }
 
@@ -261,15 +345,23 @@ export class Groups {
     return this.#lastNumber;
   }
 
-  #add(log: string, group: Group): void {
+  #add(group: Group): void {
+    const { log } = group;
+    this.#partitions.add(group, isBoundary(group.id));
     this.#byLog.set(log, [...(this.#byLog.get(log) ?? []), group]);
-    this.#reserved += reservedBy(group.settings);
-    this.#byLetterLog = null;
+    this.#reserved += this.#reservedBy(group.settings);
+    if (this.#byLetterLog !== null) addToIndex(this.#byLetterLog, group);
+    this.#mostGroups.grew(log, () => this.#byLog.get(log)?.length ?? 0);
+    if (group.letters.log !== '') this.#lettersGrew(group.letters.log);
   }
 
   #remove(log: string, isMeant: (group: Group) => boolean): void {
     const groups = this.#byLog.get(log) ?? [];
-    for (const { settings } of groups.filter(isMeant)) this.#reserved -= reservedBy(settings);
+    for (const group of groups.filter(isMeant)) {
+      this.#reserved -= this.#reservedBy(group.settings);
+      this.#partitions.remove(group);
+      group.deleted();
+    }
     const left = groups.filter((group) => !isMeant(group));
     if (left.length < groups.length) this.#byLetterLog = null;
     if (left.length === 0) this.#byLog.delete(log);
@@ -285,5 +377,9 @@ export class Groups {
   }
 }
 
+function addToIndex(byLetterLog: Map<string, Set<Group>>, group: Group): void {
+  for (const name of [group.settings.deadLetter, group.letters.log])
+    byLetterLog.set(name, (byLetterLog.get(name) ?? new Set<Group>()).add(group));
+}
+
 const done = (value: number): Answer => ({ status: STATUS.done, value });
-const reservedBy = ({ maxPending }: GroupSettings): number => Math.max(MIN_RESERVED, maxPending);

@@ -6,6 +6,8 @@
  * - records.ts has the records of one log. The newest records are in memory (the tail). Older records have been flushed
  *   to data blobs, and only their locations (the extents) are in memory.
  * - groups.ts has the consumer groups, and streams.ts has what the HTTP protocol Durable Streams adds to a log.
+ * - lanes.ts keeps a client's commands in order while several of them are in flight.
+ * - snapshot/ has the formats of snapshots.
  * - tiers/ tracks the data blobs, and plans and applies the work of the leader's flusher.
  *
  * The state machine does no I/O. It answers a read of flushed records with their extents, and the service in ../server/
@@ -13,10 +15,10 @@
  */
 
 import { type BuiltInStateMachine, outOfLineValueOf } from '../../../node/machine/built-in-contract.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
-import { encodeFlushedPage, PAGE_BYTES } from '../format/flushed-page.ts';
+import { encodeFlushedPage, MAX_READ_TOKEN_BYTES, PAGE_BYTES } from '../format/flushed-page.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
@@ -36,6 +38,7 @@ import {
 } from '../format/queries.ts';
 import { DESCRIBE_QUERY, DESCRIPTION, DUE, DUE_QUERY, STREAM_QUERY } from '../format/streams.ts';
 import type { Extent } from '../format/tiers.ts';
+import { TRACES } from '../format/traces.ts';
 import type { Records } from './records.ts';
 import { measureLogs } from './sizes.ts';
 import { LogTable } from './table.ts';
@@ -48,16 +51,19 @@ export default function createNamedLogs(): BuiltInStateMachine {
   return namedLogsOf(new LogTable());
 }
 
+/** Returns the factory of the state machine as it behaves in `version`. A worker calls this for the logged version. */
+export const factoryOfVersion = (version: number) => (): BuiltInStateMachine => namedLogsOf(new LogTable(version));
+
 export function namedLogsOf(table: LogTable): BuiltInStateMachine {
   return {
     apply(command, context) {
       const { index } = context;
       const outOfLineValue = outOfLineValueOf(context);
-      const operations = decodeCommand(command, outOfLineValue?.length);
+      const operations = decodeCommand(command, outOfLineValue?.length, table.version);
       if (outOfLineValue !== undefined) table.ledger.noteOutOfLineValue(outOfLineValue, index);
-      table.ledger.source = { index, command, outOfLineValue };
-      const answers = operations.map((operation) => table.apply(operation, context));
-      table.ledger.source = null;
+      table.ledger.outOfLineValue = outOfLineValue;
+      const answers = table.applyAll(operations, context);
+      table.ledger.outOfLineValue = undefined;
       return encodeAnswers(answers);
     },
     read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
@@ -65,6 +71,8 @@ export function namedLogsOf(table: LogTable): BuiltInStateMachine {
     clusterRestored: (mark, context) => table.clusterRestored(mark, context),
     requiredServices: ['logs'],
     report: () => ({ logs: table.reportOf(table.takeChanged()) }),
+    measureBounds: (nowMillis) => table.measureBounds(nowMillis),
+    freeze: () => table.freeze(),
     snapshot: () => table.snapshot(),
     restore: (pieces) => table.restore(pieces),
   };
@@ -73,6 +81,7 @@ export function namedLogsOf(table: LogTable): BuiltInStateMachine {
 function answer(table: LogTable, query: Uint8Array): Uint8Array {
   const reader = new ByteReader(query);
   const kind = reader.u8();
+  if (kind === QUERY.acceptsMarks) return Uint8Array.of(Number(table.version >= 6));
   switch (kind) {
     case QUERY.read:
       return read(table, reader);
@@ -86,6 +95,8 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
       return DESCRIPTION.encode(table.streams.describe(DESCRIBE_QUERY.decode(query)));
     case STREAM_QUERY.due:
       return DUE.encode(table.streams.due(DUE_QUERY.decode(query)));
+    case QUERY.traces:
+      return TRACES.encode([]);
     case QUERY.catalog:
       return CATALOG.encode(table.ledger.catalog);
     case QUERY.flushed:
@@ -107,7 +118,11 @@ function read(table: LogTable, query: ByteReader): Uint8Array {
   head.u64(records.nextIndex);
   EPOCHS.write(head, epochs);
   head.u64(from);
-  return pageOf(records, head.written(), from, query.u32());
+  const limit = query.u32();
+  // The time to wait concerns only the worker. It may be followed by the bytes that read tokens are to cover.
+  const rest = query.rest();
+  const readTokenBytes = rest.length < 8 ? 0 : Math.min(u32At(rest, 4), MAX_READ_TOKEN_BYTES);
+  return pageOf(records, head.written(), from, limit, readTokenBytes);
 }
 
 function status(table: LogTable, name: string): Uint8Array {
@@ -159,14 +174,21 @@ function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Ar
  */
 const LISTED_BYTES = 5 * PAGE_BYTES;
 const MAX_LISTED_EXTENTS = 64;
+/**
+ * A reader that asks for read tokens for more than LISTED_BYTES gets a longer list. It has at most this many extents,
+ * because the worker's event loop signs them in one go.
+ */
+const MAX_LONG_LIST_EXTENTS = 1024;
 
 /**
  * Returns the answer to a read: the records if they are in the tail, and otherwise their extents. `head` is the encoded
  * start of the answer, which describes the log. `from` must not be below the log's first index.
  */
-function pageOf(records: Records, head: Uint8Array, from: number, limit: number): Uint8Array {
+function pageOf(records: Records, head: Uint8Array, from: number, limit: number, readTokenBytes: number): Uint8Array {
   const { tail } = records;
   if (from >= tail.firstIndex) return Buffer.concat([head, ...tail.read(from, limit, PAGE_BYTES)]);
+  const maxBytes = Math.max(LISTED_BYTES, readTokenBytes);
+  const maxExtents = readTokenBytes > LISTED_BYTES ? MAX_LONG_LIST_EXTENTS : MAX_LISTED_EXTENTS;
   const extents: Extent[] = [];
   let position = records.positionOf(from);
   let bytes = 0;
@@ -176,7 +198,7 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   // List at least two extents. For a read of the records since a given time, `from` is only a lower bound (see
   // `indexSince`). All records of the first extent may be too old, so that extent alone could give an empty page.
   const wantsMore = (): boolean =>
-    extents.length < 2 || (bytes < LISTED_BYTES && bytesInMemory < PAGE_BYTES && extents.length < MAX_LISTED_EXTENTS);
+    extents.length < 2 || (bytes < maxBytes && bytesInMemory < PAGE_BYTES && extents.length < maxExtents);
   for (; position < records.extents.length && wantsMore(); position++) {
     const extent = records.ownPartOf(position);
     extents.push(extent);

@@ -3,20 +3,21 @@
  * raises when it restarts) and a sequence number. The stream remembers each producer's last numbers, and so recognizes
  * a retry.
  */
-import type { ByteReader } from '../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../wire/byte-writer.ts';
-import { type Producer, STREAM_STATUS, TEXT } from '../format/streams.ts';
 
-const MAX_PRODUCERS = 10_000;
+import { RecentCount } from '../../../base/alarms/recent-count.ts';
+import { type Producer, STREAM_STATUS } from '../format/streams.ts';
+import { hashOfProducer } from './snapshot/rows.ts';
+
+/** Returns how many producers one stream remembers in this version of the named logs. */
+export const maxProducersIn = (version: number): number => (version >= 6 ? 100_000 : 10_000);
 /**
- * When a stream has MAX_PRODUCERS, a new producer may evict only a producer that has been idle for this long. Evicting
+ * When a stream has all its producers, a new producer may evict only a producer that has been idle for this long. Evicting
  * an active producer would be unsafe, because the stream would no longer recognize that producer's retries.
  */
 const MIN_IDLE_MILLIS = 3_600_000;
 
-interface Progress {
-  readonly epoch: number;
-  readonly sequence: number;
+/** The last append of a producer. */
+export interface Progress extends Producer {
   readonly timeMillis: number;
 }
 
@@ -26,13 +27,29 @@ export type ProducerRejection = readonly [status: number, detail: number];
 export class Producers {
   /** The last append of each producer, by id. The producer that has been idle longest comes first. */
   readonly #progress = new Map<string, Progress>();
+  readonly #active = new RecentCount(MIN_IDLE_MILLIS);
+  #checksum = 0;
+
+  /** The running checksum of all producers, against which a snapshot is checked. */
+  get checksum(): number {
+    return this.#checksum;
+  }
+
+  get size(): number {
+    return this.#progress.size;
+  }
+
+  /** The number of producers that a new producer could not evict at this time, to within a minute. */
+  activeAt(nowMillis: number): number {
+    return this.#active.at(nowMillis);
+  }
 
   /** Returns null if this is the producer's next append, and otherwise why the append is rejected. */
-  check({ id, epoch, sequence }: Producer, timeMillis: number): ProducerRejection | null {
+  check({ id, epoch, sequence }: Producer, timeMillis: number, limit: number): ProducerRejection | null {
     const known = this.#progress.get(id);
     if (known === undefined) {
       if (sequence !== 0) return [STREAM_STATUS.gap, 0];
-      return this.#admits(timeMillis) ? null : [STREAM_STATUS.tooManyProducers, MAX_PRODUCERS];
+      return this.#admits(timeMillis, limit) ? null : [STREAM_STATUS.tooManyProducers, limit];
     }
     if (epoch < known.epoch) return [STREAM_STATUS.staleEpoch, known.epoch];
     if (epoch > known.epoch) return sequence === 0 ? null : [STREAM_STATUS.epochNotBegun, 0];
@@ -42,30 +59,43 @@ export class Producers {
 
   /**
    * Records an append that has passed `check`. If the table is full, evicts the producer that has been idle longest.
+   * Returns true if the producer is new, or had been idle for long enough to be evicted.
    */
-  accept({ id, epoch, sequence }: Producer, timeMillis: number): void {
-    this.#progress.delete(id);
-    if (this.#progress.size === MAX_PRODUCERS) this.#progress.delete(this.#progress.keys().next().value as string);
-    this.#progress.set(id, { epoch, sequence, timeMillis });
+  accept({ id, epoch, sequence }: Producer, timeMillis: number, limit: number): boolean {
+    const known = this.#progress.get(id);
+    if (known === undefined) {
+      if (this.#progress.size >= limit) this.forgetOldest(Number.POSITIVE_INFINITY);
+      this.#active.add(timeMillis);
+    } else {
+      this.#delete(known);
+      this.#active.move(known.timeMillis, timeMillis);
+    }
+    const progress = { id, epoch, sequence, timeMillis };
+    this.#progress.set(id, progress);
+    this.#checksum = (this.#checksum + hashOfProducer(progress)) | 0;
+    return known === undefined || timeMillis - known.timeMillis >= MIN_IDLE_MILLIS;
   }
 
-  #admits(timeMillis: number): boolean {
-    if (this.#progress.size < MAX_PRODUCERS) return true;
+  /** Forgets the producer that has been idle longest, if its last append was before `beforeMillis`. */
+  forgetOldest(beforeMillis: number): void {
+    const [oldest] = this.#progress.values();
+    if (oldest === undefined || oldest.timeMillis >= beforeMillis) return;
+    this.#delete(oldest);
+    this.#active.remove(oldest.timeMillis);
+  }
+
+  #delete(progress: Progress): void {
+    this.#progress.delete(progress.id);
+    this.#checksum = (this.#checksum - hashOfProducer(progress)) | 0;
+  }
+
+  #admits(timeMillis: number, limit: number): boolean {
+    if (this.#progress.size < limit) return true;
     return timeMillis - (this.#progress.values().next().value as Progress).timeMillis >= MIN_IDLE_MILLIS;
   }
 
-  write(writer: ByteWriter): void {
-    for (const [id, { epoch, sequence, timeMillis }] of this.#progress) {
-      writer.ascii(id);
-      for (const value of [epoch, sequence, timeMillis]) writer.u64(value);
-    }
-  }
-
-  /** Reads what `write` wrote, up to the end of `reader`. */
-  static read(reader: ByteReader): Producers {
-    const producers = new Producers();
-    while (!reader.isAtEnd)
-      producers.accept({ id: reader.ascii(TEXT), epoch: reader.u64(), sequence: reader.u64() }, reader.u64());
-    return producers;
+  /** Returns the producers as they are now. The producer that has been idle longest comes first. */
+  copy(): readonly Progress[] {
+    return [...this.#progress.values()];
   }
 }

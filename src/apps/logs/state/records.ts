@@ -14,34 +14,42 @@
  *   extent may have a "foreign end": records that the original got after the fork point. The fork hides that end by
  *   using each extent only up to the index at which its next extent, or its tail, begins.
  */
-import type { ByteReader } from '../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ownedBy } from '../../../node/machine/freezing/checksum.ts';
 import { MAX_RUN_BYTES, type OutOfLineRecords } from '../format/out-of-line.ts';
 import { countOf, joined, RECORD_HEADER_BYTES, recordTime } from '../format/records.ts';
-import { type Cut, EXTENTS, type Extent, IN_MEMORY, KEEP_ALL, RETENTION } from '../format/tiers.ts';
+import { type Cut, type Extent, IN_MEMORY, KEEP_ALL, type Retention } from '../format/tiers.ts';
+import { hashOfSpan, misplacedRow, type RowOf } from './snapshot/rows.ts';
 import { Extents } from './tiers/extents.ts';
 import type { Ledger } from './tiers/ledger.ts';
-import { comesFrom, Origins } from './tiers/origins.ts';
 import { Tail } from './tiers/tail.ts';
 
 const ALL = Number.POSITIVE_INFINITY;
 
 export class Records {
-  retention = KEEP_ALL;
-  /** Other classes may read `extents`, `tail` and `origins`, but must not change them. */
+  /** Other classes may read `extents` and `tail`, but must not change them. */
   readonly extents: Extents;
   readonly tail = new Tail();
-  /**
-   * The Raft entries in which the in-memory records arrived, or null if none is known. The scribes have these entries
-   * on disk. A flush can therefore tell the scribes to copy the records from disk, instead of sending the bytes again.
-   */
-  origins: Origins | null = null;
   readonly #ledger: Ledger;
+  readonly #logId: number;
   #firstIndex = 1;
+  #retention = KEEP_ALL;
+  /** The sum of hashes that this object has last entered into `checksumOfLogs` of the ledger. */
+  #counted = 0;
 
-  constructor(ledger: Ledger) {
+  constructor(ledger: Ledger, logId = 0) {
     this.#ledger = ledger;
+    this.#logId = logId;
     this.extents = new Extents(ledger);
+    this.#recount();
+  }
+
+  get retention(): Retention {
+    return this.#retention;
+  }
+
+  setRetention(retention: Retention): void {
+    this.#retention = retention;
+    this.#recount();
   }
 
   /** Index of the oldest record; if there is none, the index that the next one gets. */
@@ -59,12 +67,9 @@ export class Records {
   }
 
   append(record: Uint8Array, timestampMillis: number): void {
-    const { source } = this.#ledger;
-    if (source !== null && comesFrom(source, record)) {
-      this.origins ??= new Origins();
-      this.origins.note(this.nextIndex, record, source);
-    }
+    const before = this.tail.checksum;
     this.tail.append(record, timestampMillis);
+    this.#count(this.tail.checksum - before);
     this.#ledger.tailBytes += RECORD_HEADER_BYTES + record.length;
   }
 
@@ -73,7 +78,7 @@ export class Records {
    * in a data blob, so they become extents at once and never enter the tail.
    */
   appendOutOfLine({ offset, runs }: OutOfLineRecords, oldestMillis: number): void {
-    const { dataBlob, offset: start } = this.#ledger.source!.outOfLineValue!;
+    const { dataBlob, offset: start } = this.#ledger.outOfLineValue!;
     const { extents, tail } = this;
     let firstIndex = tail.nextIndex;
     let at = start + offset;
@@ -89,6 +94,7 @@ export class Records {
       at += bytes;
     }
     tail.restore(firstIndex, []);
+    this.#recount();
   }
 
   /**
@@ -110,30 +116,36 @@ export class Records {
     tail.truncatePrefix(tail.nextIndex);
   }
 
-  /**
-   * Drops the records up to and including `index`. When a log is deleted, call this for all its records, so that its
-   * data blobs are released.
-   */
+  /** Drops the records up to and including `index`. */
   truncatePrefix(index: number): void {
     const first = Math.min(index + 1, this.nextIndex);
     if (first <= this.#firstIndex) return;
     this.#firstIndex = first;
     this.extents.replace(0, this.positionOf(first), []);
     this.#dropTail(first);
+    this.#recount();
+  }
+
+  /** Must be called when the log is deleted, so that its data blobs are released. */
+  deleted(): void {
+    this.truncatePrefix(this.nextIndex);
+    this.#count(-this.#counted);
   }
 
   /**
    * Creates the `Records` of a fork, which starts with this log's records before `nextIndex`. The fork shares the
    * extents and gets a copy of the tail. It does not inherit `retention`.
    */
-  fork(nextIndex: number): Records {
-    const fork = new Records(this.#ledger);
+  fork(nextIndex: number, logId = 0): Records {
+    const fork = new Records(this.#ledger, logId);
     const end = Math.min(nextIndex, this.nextIndex);
     const tailIndex = Math.min(end, this.tail.firstIndex);
     fork.#firstIndex = Math.min(end, this.#firstIndex);
     if (fork.#firstIndex < end)
       fork.extents.replace(0, 0, this.extents.slice(0, this.extents.countBelow('firstIndex', end)));
-    fork.#fillTail(tailIndex, end > tailIndex ? this.tail.read(tailIndex, end - tailIndex, ALL) : []);
+    fork.tail.restore(tailIndex, end > tailIndex ? this.tail.read(tailIndex, end - tailIndex, ALL) : []);
+    this.#ledger.tailBytes += fork.tail.byteLength;
+    fork.#recount();
     return fork;
   }
 
@@ -184,7 +196,9 @@ export class Records {
     const end = extent.firstIndex + extent.count;
     if (extent.count === 0 || end <= this.#firstIndex || end > this.nextIndex) return false;
     if (extent.bytes < extent.count * RECORD_HEADER_BYTES) return false;
-    return end > this.tail.firstIndex ? this.#placeTail(extent, end) : this.#placeExtents(extent, end);
+    const isPlaced = end > this.tail.firstIndex ? this.#placeTail(extent, end) : this.#placeExtents(extent, end);
+    this.#recount();
+    return isPlaced;
   }
 
   #placeTail(extent: Extent, end: number): boolean {
@@ -209,7 +223,6 @@ export class Records {
     }
     if (!this.#covers(extent, { ...this.extents.at(start), bytes }, isSizeKnown)) return false;
     this.extents.replace(start, last + 1, [extent]);
-    this.#forgetOrigins();
     return true;
   }
 
@@ -255,53 +268,40 @@ export class Records {
       return;
     if (skip < dropped * RECORD_HEADER_BYTES || bytes < count * RECORD_HEADER_BYTES) return;
     this.extents.replace(0, 1, [{ dataBlob, offset: offset + skip, firstIndex, count, bytes, oldestMillis }]);
+    this.#recount();
   }
 
-  /** Writes this object's part of a snapshot. The tail's records are left out; the method `snapshot` yields them. */
-  describe(writer: ByteWriter): void {
-    writer.u64(this.#firstIndex);
-    RETENTION.write(writer, this.retention);
-    EXTENTS.write(writer, this.extents.slice());
-    writer.u64(this.tail.firstIndex);
-    writer.u32(this.tail.chunkCount);
+  /** Fills a new object from the rows of its log, one after the other. Throws if a row is damaged. */
+  restore(row: RowOf<'log' | 'extent' | 'run'>): void {
+    const { extents, tail } = this;
+    if (row.kind === 'log') {
+      this.#firstIndex = row.firstIndex;
+      this.#retention = row.retention;
+      tail.restore(row.tailIndex, []);
+    } else if (row.kind === 'run') {
+      if (row.firstIndex !== tail.nextIndex) throw misplacedRow();
+      tail.appendRun(row.records);
+      this.#ledger.tailBytes += row.records.length;
+    } else if (row.extent.dataBlob === IN_MEMORY) extents.replace(extents.length, extents.length, [row.extent]);
+    else extents.push(row.extent);
+    this.#recount();
   }
 
-  snapshot(): Iterable<Uint8Array> {
-    return this.tail.snapshot();
+  /** Brings the running checksum of all logs up to date. Each method that changes this object must end with it. */
+  #recount(): void {
+    const { extents, tail } = this;
+    const ofSpan = hashOfSpan(this.#firstIndex, tail.firstIndex, this.#retention);
+    this.#count(ofSpan + extents.checksum + tail.checksum - this.#counted);
   }
 
-  /**
-   * Fills a new object from what `describe` wrote. Each call of `next` returns the next piece that `snapshot` yielded.
-   * Throws if the pieces are damaged.
-   */
-  restore(reader: ByteReader, next: () => Uint8Array): void {
-    this.#firstIndex = reader.u64();
-    this.retention = RETENTION.read(reader);
-    this.extents.replace(0, 0, EXTENTS.read(reader));
-    this.#fillTail(reader.u64(), repeat(reader.u32(), next));
-  }
-
-  #fillTail(firstIndex: number, pieces: Iterable<Uint8Array>): void {
-    this.tail.restore(firstIndex, pieces);
-    this.#ledger.tailBytes += this.tail.byteLength;
+  #count(change: number): void {
+    this.#counted = (this.#counted + change) | 0;
+    this.#ledger.checksumOfLogs.add(ownedBy(this.#logId, change));
   }
 
   #dropTail(firstIndex: number): void {
     const before = this.tail.byteLength;
     this.tail.truncatePrefix(firstIndex - 1);
-    this.#forgetOrigins();
     this.#ledger.tailBytes -= before - this.tail.byteLength;
   }
-
-  /** Forgets the origins of records that are no longer in memory. */
-  #forgetOrigins(): void {
-    if (this.origins === null) return;
-    const [firstIndex = this.tail.firstIndex] = this.extents.inMemory;
-    this.origins.dropBefore(firstIndex);
-    if (this.origins.isEmpty) this.origins = null;
-  }
-}
-
-function* repeat<Item>(count: number, next: () => Item): Generator<Item, void> {
-  for (let left = count; left > 0; left--) yield next();
 }

@@ -6,11 +6,14 @@
  * A fork is a stream that starts with the records of another stream, its source. A source that is deleted while it has
  * forks is "soft-deleted": its log is gone, but its name stays taken until its last fork is deleted.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt } from '../format/epochs.ts';
+
+import type { Bound } from '../../../base/alarms/bounds.ts';
+import { Fullest } from '../../../base/alarms/fullest.ts';
+import { Checksum, ownedBy } from '../../../node/machine/freezing/checksum.ts';
+import { isBoundary, type Member, type Partition, Partitions } from '../../../node/machine/freezing/partitions.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
+import { type Epoch, epochsBefore, type Lineage, logIdAt } from '../format/epochs.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
-import { NAME } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
 import { isNone, isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import {
@@ -27,25 +30,30 @@ import {
   isOffsetOf,
   MAX_ANCESTORS,
   mediaTypeOf,
+  type Producer,
   type Settings,
   STREAM_OPERATION,
-  STREAM_SETTINGS,
   STREAM_STATUS,
   type StreamOperation,
-  TEXT,
 } from '../format/streams.ts';
 import type { Retention } from '../format/tiers.ts';
-import { type ProducerRejection, Producers } from './producers.ts';
+import { OLDEST_LOGS_VERSION } from '../format/versions.ts';
+import { boundOfLog, PRODUCERS } from './bounds.ts';
+import { maxProducersIn, type ProducerRejection, Producers, type Progress } from './producers.ts';
+import { formatOf, hashOfStream, misplacedRow, type Row, type RowOf } from './snapshot/rows.ts';
+import { type Items, itemsOf } from './snapshot/version-5.ts';
 
 interface Log extends Lineage {
   readonly isClosed: boolean;
   readonly isOwned: boolean;
   readonly fence: number;
-  readonly records: { readonly firstIndex: number; readonly nextIndex: number; retention: Retention };
+  readonly records: { readonly firstIndex: number; readonly nextIndex: number; readonly retention: Retention };
 }
 
 /** The methods of the table of logs (table.ts) that `Streams` uses. */
 export interface StreamLogs {
+  /** The version of the named logs (see ../format/versions.ts). */
+  version(): number;
   at(name: string): Log;
   /** Whether the cluster is on hold after a restore. No stream expires until an operator releases the hold. */
   isHeld(): boolean;
@@ -59,25 +67,61 @@ export interface StreamLogs {
   /** Creates the log `name` with the records of `source` up to `lastIndex`. */
   fork(name: string, source: string, lastIndex: number): void;
   close(name: string): void;
+  setRetention(name: string, retention: Retention): void;
   /** Deletes the log. The table then calls `Streams.deleted`. */
   delete(name: string): void;
 }
 
 const JSON_SETTINGS: Settings = { ...DEFAULT_SETTINGS, contentType: JSON_TYPE };
+/** The fields of a new stream that has no settings of its own. */
+const NEW = {
+  settings: DEFAULT_SETTINGS,
+  parentage: null,
+  deadlineMillis: 0,
+  sequence: '',
+  forks: 0,
+  isDeleted: false,
+};
 /** Maximum number of expired streams in one answer of `due`. */
 const MAX_DUE = 2000;
 const NO_PRODUCERS = new Producers();
+/**
+ * Writers that take a new producer id at each restart leave their old ids behind in every stream, and would fill the
+ * memory over the years. So once all streams together have MANY_PRODUCERS, a new producer replaces one of its
+ * stream's producers that has been idle for LONG_IDLE_MILLIS. Version 5 of the named logs does not do this.
+ */
+const MANY_PRODUCERS = 250_000;
+const LONG_IDLE_MILLIS = 7 * 24 * 3_600_000;
+
+const FORMAT = formatOf('the streams', (stream: Stream) => stream.rows());
 
 export class Streams {
   readonly #logs: StreamLogs;
   /** The streams, by the id of their log. A log that never used a feature of streams has no entry. */
   readonly #streams = new Map<number, Stream>();
+  readonly #partitions = new Partitions(FORMAT);
+  /** The running checksum of the streams, against which a snapshot is checked (snapshot/rows.ts). */
+  readonly #checksum = new Checksum();
   readonly #expiring = new Set<Stream>();
   /** For each name, how many deleted streams of that name still have forks. */
   readonly #softDeleted = new Map<string, number>();
+  /** The number of producers that all streams remember. */
+  #producerCount = 0;
+  readonly #mostProducers = new Fullest(maxProducersIn(OLDEST_LOGS_VERSION));
+  /** The time for which `#mostProducers` counts the active producers. Not replicated. */
+  #countMillis = 0;
 
   constructor(logs: StreamLogs) {
     this.#logs = logs;
+  }
+
+  measureBounds(nowMillis: number): readonly Bound[] {
+    this.#countMillis = nowMillis;
+    return [boundOfLog(PRODUCERS, this.#mostProducers.find(), this.#maxProducers)];
+  }
+
+  get #maxProducers(): number {
+    return maxProducersIn(this.#logs.version());
   }
 
   apply(operation: StreamOperation, timeMillis: number): Answer {
@@ -94,7 +138,7 @@ export class Streams {
         break;
       case STREAM_OPERATION.retain:
         if (log.fence !== 0) return this.#answer(name, STATUS.fenced);
-        log.records.retention = operation.retention;
+        this.#logs.setRetention(name, operation.retention);
         break;
       case STREAM_OPERATION.renew:
         this.renew(log, timeMillis);
@@ -124,19 +168,23 @@ export class Streams {
     if (found.records.nextIndex > 1 || (found.id === 0 && !this.#logs.admits())) return;
     if (found.id === 0) this.#logs.append(name, [], 0);
     const { id } = this.#logs.at(name);
-    if (!this.#streams.has(id)) this.#add(new Stream(name, id, JSON_SETTINGS, null));
+    if (!this.#streams.has(id)) this.#add(new Stream({ ...NEW, name, id, settings: JSON_SETTINGS }));
   }
 
   /** Resets a log's stream settings to the defaults, with no expiry. `isJson` chooses between JSON and bytes. */
   reset(name: string, isJson: boolean): void {
-    const old = this.#open(name, this.#logs.at(name).id);
+    const stream = this.#open(name, this.#logs.at(name).id);
     const settings = isJson ? JSON_SETTINGS : DEFAULT_SETTINGS;
-    this.#expiring.delete(old);
-    this.#add(new Stream(name, old.id, settings, old.parentage)).forks = old.forks;
+    this.#expiring.delete(stream);
+    this.#producerCount -= stream.producers?.size ?? 0;
+    const mediaType = mediaTypeOf(settings.contentType);
+    this.#change(stream, { settings, mediaType, deadlineMillis: 0, sequence: '', producers: null });
   }
 
   renew({ id }: Log, timeMillis: number): void {
-    this.#streams.get(id)?.renew(timeMillis);
+    const stream = this.#streams.get(id);
+    if (stream?.settings.expiry === EXPIRY.ttl)
+      this.#change(stream, { deadlineMillis: deadlineOf(stream.settings, timeMillis) });
   }
 
   isJson(id: number): boolean {
@@ -160,14 +208,16 @@ export class Streams {
     let stream = this.#streams.get(id);
     if (stream === undefined) return;
     this.#expiring.delete(stream);
-    stream.isDeleted = true;
-    stream.producers = null;
+    this.#producerCount -= stream.producers?.size ?? 0;
+    this.#change(stream, { isDeleted: true, producers: null });
     this.#countDeleted(stream.name, 1);
     while (stream?.isDeleted && stream.forks === 0) {
       this.#streams.delete(stream.id);
+      this.#partitions.remove(stream);
+      this.#checksum.add(-stream.counted);
       this.#countDeleted(stream.name, -1);
       stream = this.#streams.get(stream.parentage?.sourceId ?? 0);
-      if (stream !== undefined) stream.forks--;
+      if (stream !== undefined) this.#change(stream, { forks: stream.forks - 1 });
     }
   }
 
@@ -206,7 +256,8 @@ export class Streams {
     if (fork !== null) {
       if (!this.#logs.admitsCopies()) return STREAM_STATUS.flushLags;
       this.#logs.fork(name, fork.source, fork.lastIndex);
-      this.#open(fork.source, fork.sourceId).forks++;
+      const source = this.#open(fork.source, fork.sourceId);
+      this.#change(source, { forks: source.forks + 1 });
     }
     this.#logs.append(name, records, timeMillis);
     const parentage = fork && {
@@ -216,11 +267,9 @@ export class Streams {
       subOffset: fork.subOffset,
       epochs: epochsBefore(this.#logs.at(fork.source).epochs, fork.lastIndex + 1),
     };
-    const log = this.#logs.at(name);
-    log.records.retention = operation.retention;
-    const stream = new Stream(name, log.id, settings, parentage);
-    stream.renew(timeMillis);
-    this.#add(stream);
+    this.#logs.setRetention(name, operation.retention);
+    const { id } = this.#logs.at(name);
+    this.#add(new Stream({ ...NEW, name, id, settings, parentage, deadlineMillis: deadlineOf(settings, timeMillis) }));
     if (operation.closes) this.#logs.close(name);
     return STATUS.done;
   }
@@ -257,20 +306,54 @@ export class Streams {
   #append(operation: AppendToStream, log: Log, timeMillis: number): Answer {
     const { log: name, producer, streamSequence, records } = operation;
     const found = this.#streams.get(log.id);
-    const rejection = producer && (found?.producers ?? NO_PRODUCERS).check(producer, timeMillis);
+    const rejection = producer && (found?.producers ?? NO_PRODUCERS).check(producer, timeMillis, this.#maxProducers);
     if (rejection !== null && (!log.isClosed || outranksClosure(rejection)))
       return this.#answer(name, rejection[0], [rejection[1], Number(log.isClosed)]);
     const status = this.#check(operation, log, found);
     if (status !== STATUS.done || log.isClosed) return this.#answer(name, status);
     this.#logs.append(name, records, timeMillis);
     if (operation.closes) this.#logs.close(name);
-    if (streamSequence !== '') this.#open(name, log.id).sequence = streamSequence;
-    if (producer !== null) {
-      const stream = this.#open(name, log.id);
-      stream.producers ??= new Producers();
-      stream.producers.accept(producer, timeMillis);
-    }
+    if (streamSequence !== '') this.#change(this.#open(name, log.id), { sequence: streamSequence });
+    if (producer !== null) this.#accept(this.#open(name, log.id), producer, timeMillis);
     return this.#answer(name, STATUS.done);
+  }
+
+  /** Remembers the numbers of a producer's append. */
+  #accept(stream: Stream, producer: Producer, timeMillis: number): void {
+    const producers = this.#producersToChange(stream);
+    const before = producers.size;
+    const isNew = producers.accept(producer, timeMillis, this.#maxProducers);
+    if (producers.size > before && this.#producerCount >= MANY_PRODUCERS && this.#logs.version() >= 6)
+      producers.forgetOldest(timeMillis - LONG_IDLE_MILLIS);
+    this.#recount(stream);
+    if (!isNew) return;
+    this.#producerCount += producers.size - before;
+    this.#countMillis = timeMillis;
+    this.#producersGrew(stream);
+  }
+
+  /** Returns the producers of a stream for a change. Call `#recount` after the change. */
+  #producersToChange(stream: Stream): Producers {
+    if (stream.producers === null) this.#change(stream, { producers: new Producers() });
+    this.#partitions.changing(stream);
+    return stream.producers as Producers;
+  }
+
+  #producersGrew(stream: Stream): void {
+    this.#mostProducers.grew(stream.name, () => stream.producers?.activeAt(this.#countMillis) ?? 0);
+  }
+
+  /** The only way in which the fields of a stream change. */
+  #change(stream: Stream, changes: Partial<Stream>): void {
+    this.#partitions.changing(stream);
+    Object.assign(stream, changes);
+    this.#recount(stream);
+  }
+
+  #recount(stream: Stream): void {
+    const term = ownedBy(stream.id, hashOfStream(stream) + (stream.producers?.checksum ?? 0));
+    this.#checksum.add(term - stream.counted);
+    stream.counted = term;
   }
 
   /**
@@ -322,11 +405,13 @@ export class Streams {
 
   /** Returns the `Stream` of a log, and creates it with default settings if the log has none. */
   #open(name: string, id: number): Stream {
-    return this.#streams.get(id) ?? this.#add(new Stream(name, id, DEFAULT_SETTINGS, null));
+    return this.#streams.get(id) ?? this.#add(new Stream({ ...NEW, name, id }));
   }
 
   #add(stream: Stream): Stream {
     this.#streams.set(stream.id, stream);
+    this.#partitions.add(stream, isBoundary(stream.id));
+    this.#recount(stream);
     if (stream.isDeleted) this.#countDeleted(stream.name, 1);
     else if (stream.deadlineMillis !== 0) this.#expiring.add(stream);
     return stream;
@@ -338,18 +423,31 @@ export class Streams {
     else this.#softDeleted.set(name, count);
   }
 
-  /** Yields the number of streams, and then each of them. */
-  *snapshot(): Generator<Uint8Array, void> {
-    const head = new ByteWriter(4);
-    head.u32(this.#streams.size);
-    yield head.written();
-    for (const stream of this.#streams.values()) yield stream.encode();
+  freeze(): FrozenState {
+    return this.#partitions.freeze(this.#checksum.value);
   }
 
-  restore(next: () => Uint8Array): void {
-    const count = new ByteReader(next()).u32();
-    for (let left = count; left > 0; left--) this.#add(Stream.decode(next()));
+  /** The streams, for a snapshot of version 5. */
+  get items(): Items {
+    return itemsOf([...this.#streams.values()], FORMAT);
   }
+
+  restore(row: RowOf<'stream' | 'producer'>): void {
+    if (row.kind === 'stream') return void this.#add(new Stream(row));
+    const stream = this.#streams.get(row.owner);
+    if (stream === undefined) throw misplacedRow();
+    this.#producersToChange(stream).accept(row, row.timeMillis, Number.POSITIVE_INFINITY);
+    this.#recount(stream);
+    this.#producerCount++;
+    this.#producersGrew(stream);
+  }
+}
+
+/** Returns when a stream expires that is created or used at `timeMillis`; 0 if it never expires. */
+function deadlineOf({ expiry, expiryValue }: Settings, timeMillis: number): number {
+  if (expiry === EXPIRY.at) return Math.max(1, expiryValue);
+  if (expiry !== EXPIRY.ttl) return 0;
+  return Math.min(timeMillis + expiryValue * 1000 + graceMillis(expiryValue), Number.MAX_SAFE_INTEGER);
 }
 
 /**
@@ -375,7 +473,7 @@ interface Parentage {
 }
 
 /** The extra state of a log that was created as a stream, or that has used a feature of streams. */
-export class Stream {
+class Stream implements Member {
   readonly name: string;
   /** The id of the stream's log. */
   readonly id: number;
@@ -384,75 +482,46 @@ export class Stream {
   /** Null unless the stream is a fork. */
   readonly parentage: Parentage | null;
   /** When the stream expires, by the cluster's clock. 0 means never. */
-  deadlineMillis = 0;
+  readonly deadlineMillis: number;
   /** The Stream-Seq header of the last append that had one. The next such header must sort after it. */
-  sequence = '';
-  producers: Producers | null = null;
+  readonly sequence: string;
+  readonly producers: Producers | null = null;
   /** Number of forks whose source is this stream. */
-  forks = 0;
+  readonly forks: number;
   /** True if the log was deleted, and this object remains only for its forks. */
-  isDeleted = false;
+  readonly isDeleted: boolean;
+  /** What the stream has last added to the checksum of all streams. */
+  counted = 0;
+  partition: Partition | null = null;
+  slot = 0;
+  freezes = 0;
 
-  constructor(name: string, id: number, settings: Settings, parentage: Parentage | null) {
-    this.name = name;
-    this.id = id;
-    this.settings = settings;
-    this.mediaType = mediaTypeOf(settings.contentType);
-    this.parentage = parentage;
-    if (settings.expiry === EXPIRY.at) this.deadlineMillis = Math.max(1, settings.expiryValue);
-  }
-
-  renew(timeMillis: number): void {
-    const { expiry, expiryValue: seconds } = this.settings;
-    if (expiry !== EXPIRY.ttl) return;
-    this.deadlineMillis = Math.min(timeMillis + seconds * 1000 + graceMillis(seconds), Number.MAX_SAFE_INTEGER);
+  constructor(fields: Omit<RowOf<'stream'>, 'kind'>) {
+    this.name = fields.name;
+    this.id = fields.id;
+    this.settings = fields.settings;
+    this.mediaType = mediaTypeOf(fields.settings.contentType);
+    this.parentage = fields.parentage;
+    this.deadlineMillis = fields.deadlineMillis;
+    this.sequence = fields.sequence;
+    this.forks = fields.forks;
+    this.isDeleted = fields.isDeleted;
   }
 
   isDue(timeMillis: number): boolean {
     return this.deadlineMillis !== 0 && this.deadlineMillis <= timeMillis;
   }
 
-  /** Encodes the stream as one piece of a snapshot. */
-  encode(): Uint8Array {
-    const { parentage } = this;
-    const writer = new ByteWriter(128);
-    writer.ascii(this.name);
-    writer.u64(this.id);
-    STREAM_SETTINGS.write(writer, this.settings);
-    writer.u8(Number(parentage !== null));
-    if (parentage !== null) {
-      for (const value of [parentage.sourceId, parentage.endIndex, parentage.anchor, parentage.subOffset])
-        writer.u64(value);
-      EPOCHS.write(writer, parentage.epochs);
-    }
-    writer.u64(this.deadlineMillis);
-    writer.ascii(this.sequence);
-    writer.u64(this.forks);
-    writer.u8(Number(this.isDeleted));
-    this.producers?.write(writer);
-    return writer.written();
+  /** Returns the stream's rows of a snapshot as they are now. Later changes do not affect the result. */
+  rows(): Iterable<Row> {
+    const { name, id, settings, parentage, deadlineMillis, sequence, forks, isDeleted } = this;
+    const row = { kind: 'stream', name, id, settings, parentage, deadlineMillis, sequence, forks, isDeleted } as const;
+    return rowsOfStream(row, this.producers?.copy() ?? []);
   }
+}
 
-  static decode(piece: Uint8Array): Stream {
-    const reader = new ByteReader(piece);
-    const name = reader.ascii(NAME);
-    const id = reader.u64();
-    const settings = STREAM_SETTINGS.read(reader);
-    const parentage = reader.flag()
-      ? {
-          sourceId: reader.u64(),
-          endIndex: reader.u64(),
-          anchor: reader.u64(),
-          subOffset: reader.u64(),
-          epochs: EPOCHS.read(reader),
-        }
-      : null;
-    const stream = new Stream(name, id, settings, parentage);
-    stream.deadlineMillis = reader.u64();
-    stream.sequence = reader.ascii(TEXT);
-    stream.forks = reader.u64();
-    stream.isDeleted = reader.flag();
-    if (!reader.isAtEnd) stream.producers = Producers.read(reader);
-    return stream;
-  }
+function* rowsOfStream(stream: RowOf<'stream'>, producers: readonly Progress[]): Generator<Row, void> {
+  yield stream;
+  for (const { id, epoch, sequence, timeMillis } of producers)
+    yield { kind: 'producer', owner: stream.id, id, epoch, sequence, timeMillis };
 }

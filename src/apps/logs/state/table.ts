@@ -1,7 +1,7 @@
 /**
  * The root of the named logs' replicated state: a table of all logs by name. The table applies each operation, or
- * passes it on to groups.ts, streams.ts or tiers/apply.ts. It also writes and restores snapshots. Only committed
- * entries change the state, so the state is the same on all workers.
+ * passes it on to groups.ts, streams.ts or tiers/apply.ts. It also freezes the state and restores it (snapshot/).
+ * Only committed entries change the state, so the state is the same on all workers.
  *
  * A typed state machine also embeds a table, and appends its events to logs in it. Such logs are "owned": clients can
  * read them, but cannot append to them.
@@ -12,34 +12,46 @@
  * and fences jump too.
  */
 
+import type { Bound } from '../../../base/alarms/bounds.ts';
+import { Fullest } from '../../../base/alarms/fullest.ts';
 import type { RestoreMark } from '../../../core/types.ts';
 import type { BuiltInEntryContext } from '../../../node/machine/built-in-contract.ts';
 import type { EntryContext } from '../../../node/machine/contract.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
+import { ownedBy } from '../../../node/machine/freezing/checksum.ts';
+import { isBoundary, type Member, Partitions } from '../../../node/machine/freezing/partitions.ts';
+import { END_OF_ROWS, frozenValue, joinFrozen, readRows, snapshotOf } from '../../../node/machine/freezing/pieces.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
+import { MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
+import { epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
 import { isGroupOperation } from '../format/groups.ts';
-import {
-  type Answer,
-  type Append,
-  type Cursor,
-  NAME,
-  OPERATION,
-  type Operation,
-  readCursor,
-  STATUS,
-  writeCursor,
-} from '../format/operations.ts';
+import { DELIVERIES_LOG } from '../format/names.ts';
+import { type Answer, type Append, type Cursor, OPERATION, type Operation, STATUS } from '../format/operations.ts';
 import { isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import type { LogsReport } from '../format/queries.ts';
 import { isStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
-import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
+import { type Extent, KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
+import { LOGS_VERSION, OLDEST_LOGS_VERSION } from '../format/versions.ts';
+import { boundOfLog, CURSORS, DATA_BLOBS, LOGS } from './bounds.ts';
 import { countWhile } from './count-while.ts';
 import { Groups } from './groups.ts';
+import { Lanes } from './lanes.ts';
 import { Records } from './records.ts';
+import {
+  formatOf,
+  HEAD,
+  type Head,
+  hashOfCursor,
+  hashOfLog,
+  misplacedRow,
+  ROW,
+  type Row,
+  type RowOf,
+} from './snapshot/rows.ts';
+import { itemsOf, readVersion5, writeVersion5 } from './snapshot/version-5.ts';
 import { Streams } from './streams.ts';
 import { applyFlusherOperation } from './tiers/apply.ts';
 import { Ledger } from './tiers/ledger.ts';
+import type { Run } from './tiers/tail.ts';
 
 /** A read-only view of one log. */
 export interface NamedRecords extends Lineage {
@@ -52,21 +64,51 @@ export interface NamedRecords extends Lineage {
   readonly cursors: ReadonlyMap<string, number>;
 }
 
-interface Log extends NamedRecords {
-  epochs: readonly Epoch[];
-  isClosed: boolean;
-  isOwned: boolean;
+/** The fields of a log change only through `#change`, and its cursors only through `#moveCursor`. */
+interface Log extends NamedRecords, Member {
+  readonly name: string;
   records: Records;
-  fence: number;
   cursors: Map<string, number>;
+}
+
+const FORMAT = formatOf('the named logs', (log: Log) => {
+  const { id, name, epochs, isClosed, isOwned, fence, records } = log;
+  const { firstIndex, retention, tail } = records;
+  const row = {
+    kind: 'log',
+    id,
+    name,
+    epochs,
+    isClosed,
+    isOwned,
+    fence,
+    firstIndex,
+    retention,
+    tailIndex: tail.firstIndex,
+  } as const;
+  const cursors = log.cursors.size === 0 ? NO_CURSORS : new Map(log.cursors);
+  return rowsOfLog(row, cursors, records.extents.copy(), tail.runs());
+});
+
+function* rowsOfLog(
+  log: RowOf<'log'>,
+  cursors: ReadonlyMap<string, number>,
+  extents: Iterable<Extent>,
+  runs: readonly Run[],
+): Generator<Row, void> {
+  const owner = log.id;
+  yield log;
+  for (const [name, position] of cursors) yield { kind: 'cursor', owner, name, position };
+  for (const extent of extents) yield { kind: 'extent', owner, extent };
+  for (const { firstIndex, records } of runs) yield { kind: 'run', owner, firstIndex, records };
 }
 
 /** Maximum number of logs. It stays below V8's limit of 2^24 entries in a Map. */
 const MAX_LOGS = 2 ** 23;
 /** Maximum number of cursors in a log. It keeps the log's status small enough for one answer. */
-const MAX_CURSORS = 1000;
+const MAX_CURSORS = 10_000;
+const MAX_CURSORS_IN_VERSION_5 = 1000;
 
-const SNAPSHOT_VERSION = 5;
 const NO_CURSORS: Map<string, number> = new Map();
 const NOTHING: NamedRecords = {
   id: 0,
@@ -79,9 +121,12 @@ const NOTHING: NamedRecords = {
 };
 
 export class LogTable {
+  /** The version whose rules and snapshot format this table follows (see ../format/versions.ts). */
+  readonly version: number;
   readonly groups: Groups = new Groups(this);
   readonly ledger = new Ledger();
   readonly streams = new Streams({
+    version: () => this.version,
     at: (name) => this.at(name),
     isHeld: () => this.#isHeld,
     isForDeadLetters: (name) => this.groups.keepLettersIn(name),
@@ -89,15 +134,20 @@ export class LogTable {
     admitsCopies: () => this.ledger.admitsCopies,
     append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
     fork: (name, source, lastIndex) => {
-      this.#open(name).records = this.at(source).records.fork(lastIndex + 1);
+      const log = this.#open(name);
+      log.records.deleted();
+      log.records = this.at(source).records.fork(lastIndex + 1, log.id);
     },
-    close: (name) => {
-      this.#open(name).isClosed = true;
-    },
+    close: (name) => this.#change(this.#open(name), { isClosed: true }),
+    setRetention: (name, retention) => this.#open(name).records.setRetention(retention),
     delete: (name) => this.#delete(name),
   });
   readonly #logs = new Map<string, Log>();
+  readonly #partitions = new Partitions(FORMAT);
   readonly #names = new SortedNames();
+  readonly #lanes = new Lanes();
+  readonly #maxCursors: number;
+  readonly #mostCursors: Fullest;
   /**
    * The logs that the running typed state machine has declared for its events (see `declare`). They cannot be deleted.
    * Not stored in snapshots.
@@ -113,6 +163,22 @@ export class LogTable {
   #isHeld = false;
   /** The logs changed since the last `takeChanged`; null if no operation was applied since. Not stored in snapshots. */
   #changed: Set<string> | null = null;
+
+  constructor(version = LOGS_VERSION) {
+    this.version = version;
+    this.#maxCursors = version >= 6 ? MAX_CURSORS : MAX_CURSORS_IN_VERSION_5;
+    this.#mostCursors = new Fullest(this.#maxCursors);
+  }
+
+  measureBounds(nowMillis: number): readonly Bound[] {
+    return [
+      { ...LOGS, used: this.#logs.size, limit: MAX_LOGS },
+      { ...DATA_BLOBS, used: this.ledger.dataBlobCount, limit: MAX_DATA_BLOBS },
+      boundOfLog(CURSORS, this.#mostCursors.find(), this.#maxCursors),
+      ...this.groups.measureBounds(),
+      ...this.streams.measureBounds(nowMillis),
+    ];
+  }
 
   /**
    * Returns the names of the logs that have changed since the last call, separated by spaces. Returns null if no
@@ -150,6 +216,11 @@ export class LogTable {
     return this.#logs.get(name) ?? NOTHING;
   }
 
+  /** Returns the records of a log for a change; null if there is no such log. Never change what `at` returns. */
+  recordsToChange(name: string): Records | null {
+    return this.#toChange(name)?.records ?? null;
+  }
+
   /** Yields the names of all logs from `name` on, in order. */
   namesFrom(name: string): Iterable<string> {
     return this.#names.from(name);
@@ -170,7 +241,7 @@ export class LogTable {
     for (const log of this.#logs.values()) {
       const firstIndex = log.records.nextIndex;
       // Never continue the last epoch, even if it is empty here: it may have had records in the lost history.
-      log.epochs = epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex });
+      this.#change(log, { epochs: epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex }) });
     }
   }
 
@@ -181,9 +252,7 @@ export class LogTable {
    */
   declare(name: string, isJson: boolean): void {
     const log = this.#open(name);
-    log.isOwned = true;
-    log.isClosed = false;
-    log.fence = 0;
+    this.#change(log, { isOwned: true, isClosed: false, fence: 0 });
     this.streams.reset(name, log.records.nextIndex === 1 ? isJson : this.streams.isJson(log.id));
     this.#declared.add(name);
   }
@@ -196,10 +265,18 @@ export class LogTable {
     this.#begin(name, context);
     const log = this.#open(name);
     if (log.records.nextIndex === 1) {
-      log.isOwned = true;
+      this.#change(log, { isOwned: true });
       if (areJson) this.streams.declareJson(name);
     }
     this.#store(log, records, context.timestampMillis);
+  }
+
+  /** Sets cursors on behalf of a typed state machine, which must keep their number within the limit. */
+  setOwnCursors(name: string, cursors: readonly Cursor[], context: EntryContext): void {
+    this.#begin(name, context);
+    const log = this.#open(name);
+    if (!log.isOwned) this.#change(log, { isOwned: true });
+    for (const cursor of cursors) this.#moveCursor(log, cursor);
   }
 
   /** Appends a consumer group's dead letter. Returns false if the log refuses it. */
@@ -223,12 +300,21 @@ export class LogTable {
     this.streams.expire(name, timestampMillis);
   }
 
+  /** Applies the operations of one command, except for those that are out of sequence. */
+  applyAll(operations: readonly Operation[], context: BuiltInEntryContext): readonly Answer[] {
+    // Even if no operation is executed, the flusher must learn of the command's out-of-line value.
+    if (operations.length > 0) this.#changed ??= new Set();
+    return this.#lanes.apply(operations, (operation) => this.apply(operation, context));
+  }
+
   apply(operation: Operation, context: BuiltInEntryContext): Answer {
     const { index, timestampMillis } = context;
     this.#begin('log' in operation ? operation.log : null, context);
     const deletes = operation.kind === OPERATION.delete || operation.kind === STREAM_OPERATION.delete;
     if (deletes && this.#declared.has(operation.log)) return OWNED;
     if (isGroupOperation(operation)) return this.groups.apply(operation, context);
+    if ('log' in operation && operation.log === DELIVERIES_LOG && this.version >= 6 && !TRIMS.has(operation.kind))
+      return OWNED;
     if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
     if ('basedOn' in operation && !this.#has(operation.basedOn)) return { status: STATUS.baseGone, value: 0 };
     if ('fence' in operation) {
@@ -244,7 +330,7 @@ export class LogTable {
       case OPERATION.setCursor:
         return this.#setCursor(operation.log, operation.cursor);
       case OPERATION.truncatePrefix:
-        this.at(operation.log).records.truncatePrefix(operation.upTo);
+        this.recordsToChange(operation.log)?.truncatePrefix(operation.upTo);
         break;
       case OPERATION.delete:
         this.#delete(operation.log);
@@ -274,7 +360,7 @@ export class LogTable {
   }
 
   #append({ log: name, at, cursor, records }: Append, timestampMillis: number): Answer {
-    const existing = this.#logs.get(name);
+    const existing = this.#toChange(name);
     const found = existing ?? NOTHING;
     if (found.isOwned) return OWNED;
     const { nextIndex } = found.records;
@@ -310,7 +396,7 @@ export class LogTable {
     const log = this.#open(name);
     // Keep the fence at or above the entry's index, so that it exceeds all fences of a lost history.
     this.#lastFence = Math.max(this.#lastFence + 1, index);
-    log.fence = this.#lastFence;
+    this.#change(log, { fence: this.#lastFence });
     return { status: STATUS.done, value: log.fence };
   }
 
@@ -326,7 +412,7 @@ export class LogTable {
     if (retention === KEEP_ALL && !this.#logs.has(name)) return DONE;
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
-    this.#open(name).records.retention = retention;
+    this.#open(name).records.setRetention(retention);
     return DONE;
   }
 
@@ -334,7 +420,10 @@ export class LogTable {
     this.groups.deleted(name);
     const log = this.#logs.get(name);
     if (log === undefined) return;
-    log.records.truncatePrefix(log.records.nextIndex);
+    this.#partitions.remove(log);
+    log.records.deleted();
+    for (const [cursor, position] of log.cursors) this.#count(log, -hashOfCursor(cursor, position));
+    this.#count(log, -hashOfLog(log));
     this.#logs.delete(name);
     this.#names.delete(name);
     this.streams.deleted(log.id);
@@ -348,73 +437,103 @@ export class LogTable {
   #refusal(log: Log | undefined, cursor: Cursor | null): Answer | null {
     if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
     const isNew = cursor !== null && cursor.position > 0 && !log.cursors.has(cursor.name);
-    return isNew && log.cursors.size === MAX_CURSORS ? { status: STATUS.tooManyCursors, value: MAX_CURSORS } : null;
+    const limit = this.#maxCursors;
+    return isNew && log.cursors.size >= limit ? { status: STATUS.tooManyCursors, value: limit } : null;
   }
 
-  /** Returns the log of that name, and creates it if it is missing. Only `restore` passes `id`, from the snapshot. */
-  #open(name: string, id?: number): Log {
-    const found = this.#logs.get(name);
-    if (found !== undefined) return found;
-    const log: Log = {
-      id: id ?? ++this.#lastId,
-      epochs: NO_EPOCHS,
-      isClosed: false,
-      isOwned: false,
-      records: new Records(this.ledger),
-      fence: 0,
-      cursors: NO_CURSORS,
-    };
-    this.#logs.set(name, log);
-    this.#names.add(name);
+  /** Returns the log of that name for a change, or undefined if there is none. */
+  #toChange(name: string): Log | undefined {
+    const log = this.#logs.get(name);
+    if (log !== undefined) this.#partitions.changing(log);
     return log;
   }
 
+  /** Returns the log of that name for a change, and creates it if it is missing. */
+  #open(name: string): Log {
+    return this.#toChange(name) ?? this.#create(name, ++this.#lastId);
+  }
+
+  #create(name: string, id: number): Log {
+    const log: Log = {
+      id,
+      name,
+      epochs: NO_EPOCHS,
+      isClosed: false,
+      isOwned: false,
+      records: new Records(this.ledger, id),
+      fence: 0,
+      cursors: NO_CURSORS,
+      partition: null,
+      slot: 0,
+      freezes: 0,
+    };
+    this.#logs.set(name, log);
+    this.#names.add(name);
+    this.#partitions.add(log, isBoundary(id));
+    this.#count(log, hashOfLog(log));
+    return log;
+  }
+
+  #change(log: Log, changes: Partial<Pick<Log, 'epochs' | 'isClosed' | 'isOwned' | 'fence'>>): void {
+    const before = hashOfLog(log);
+    this.#partitions.changing(log);
+    Object.assign(log, changes);
+    this.#count(log, hashOfLog(log) - before);
+  }
+
+  /** Adds to the running checksum of all logs. A log's `records` keep their own part of it up to date. */
+  #count({ id }: Log, change: number): void {
+    this.ledger.checksumOfLogs.add(ownedBy(id, change));
+  }
+
   #moveCursor(log: Log, { name, position }: Cursor): void {
+    const old = log.cursors.get(name);
+    if (old !== undefined) this.#count(log, -hashOfCursor(name, old));
     if (position === 0) {
       log.cursors.delete(name);
       return;
     }
     if (log.cursors === NO_CURSORS) log.cursors = new Map();
     log.cursors.set(name, position);
+    this.#count(log, hashOfCursor(name, position));
+    const logName = log.name;
+    if (old === undefined) this.#mostCursors.grew(logName, () => this.at(logName).cursors.size);
+  }
+
+  /** Returns null in version 5, whose snapshot cannot be written from a frozen state. */
+  freeze(): FrozenState | null {
+    if (this.version < 6) return null;
+    return joinFrozen([
+      frozenValue(FORMAT.name, HEAD, this.#head),
+      this.ledger.freeze(),
+      this.#partitions.freeze(this.ledger.checksumOfLogs.value),
+      this.groups.freeze(),
+      this.streams.freeze(),
+      END_OF_ROWS,
+    ]);
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    if (this.version >= 6) return snapshotOf(() => this.freeze() as FrozenState);
+    const { ledger, groups, streams } = this;
+    const logs = itemsOf([...this.#logs.values()], FORMAT);
+    return writeVersion5({
+      head: this.#head,
+      dataBlobs: ledger.rows,
+      logs,
+      groups: groups.items,
+      streams: streams.items,
+    });
+  }
+
+  get #head(): Head {
+    const counters = { lastFence: this.#lastFence, lastId: this.#lastId, isHeld: this.#isHeld };
+    return { version: this.version, ledger: this.ledger.head, ...counters, lanes: this.#lanes.head };
   }
 
   /**
-   * Yields a snapshot in pieces, in this order:
-   * - the table's counters and its ledger of data blobs;
-   * - for each log, its description and then its tail;
-   * - the consumer groups;
-   * - the streams.
-   */
-  *snapshot(): Generator<Uint8Array, void> {
-    const head = new ByteWriter(32);
-    head.u8(SNAPSHOT_VERSION);
-    this.ledger.write(head);
-    head.u64(this.#lastFence);
-    head.u64(this.#lastId);
-    head.u8(Number(this.#isHeld));
-    head.u32(this.#logs.size);
-    yield head.written();
-    for (const [name, { id, epochs, isClosed, isOwned, records, fence, cursors }] of this.#logs) {
-      const writer = new ByteWriter(64);
-      writer.ascii(name);
-      writer.u64(id);
-      EPOCHS.write(writer, epochs);
-      writer.u8(Number(isClosed));
-      writer.u8(Number(isOwned));
-      writer.u64(fence);
-      writer.u32(cursors.size);
-      for (const [cursor, position] of cursors) writeCursor(writer, { name: cursor, position });
-      records.describe(writer);
-      yield writer.written();
-      yield* records.snapshot();
-    }
-    yield* this.groups.snapshot();
-    yield* this.streams.snapshot();
-  }
-
-  /**
-   * Fills a new table from the pieces that `snapshot` has yielded. Throws if they are damaged. Afterwards, a typed
-   * state machine must call `declare` again for its logs.
+   * Fills a new table from the pieces of a snapshot. Throws if they are damaged. Afterwards, a typed state machine must
+   * call `declare` again for its logs.
    */
   restore(pieces: Iterable<Uint8Array>): void {
     const iterator = pieces[Symbol.iterator]();
@@ -423,31 +542,60 @@ export class LogTable {
       if (done === true) throw new Error('the snapshot of the named logs ends too early');
       return value;
     };
-    const head = new ByteReader(next());
-    const version = head.u8();
-    if (version !== SNAPSHOT_VERSION) throw new Error(`the snapshot of the named logs has version ${version}`);
+    const first = next();
+    const version = first[0] ?? 0;
+    if (version < OLDEST_LOGS_VERSION || version > this.version)
+      throw new Error(`the snapshot of the named logs has version ${version}`);
+    const { head, rows } =
+      version >= 6
+        ? { head: HEAD.decode(first), rows: readRows(next, ROW) }
+        : readVersion5(first, next, this.version >= 6);
     for (const name of this.#declared) this.#delete(name);
-    this.ledger.restore(head);
-    this.#lastFence = head.u64();
-    this.#lastId = head.u64();
-    this.#isHeld = head.flag();
-    for (let left = head.u32(); left > 0; left--) {
-      const reader = new ByteReader(next());
-      const log = this.#open(reader.ascii(NAME), reader.u64());
-      log.epochs = EPOCHS.read(reader);
-      log.isClosed = reader.flag();
-      log.isOwned = reader.flag();
-      log.fence = reader.u64();
-      for (let cursors = reader.u32(); cursors > 0; cursors--) this.#moveCursor(log, readCursor(reader));
-      log.records.restore(reader, next);
-    }
-    this.groups.restore(next);
-    this.streams.restore(next);
+    this.ledger.restore(head.ledger);
+    this.#lastFence = head.lastFence;
+    this.#lastId = head.lastId;
+    this.#isHeld = head.isHeld;
+    this.#lanes.restore(head.lanes);
+    this.#restoreRows(rows);
+  }
+
+  #restoreRows(rows: Iterable<Row>): void {
+    let log: Log | null = null;
+    for (const row of rows)
+      switch (row.kind) {
+        case 'dataBlob':
+          this.ledger.addDataBlob(row.id, row.bytes, row.hasOutOfLineValues);
+          break;
+        case 'log': {
+          const { id, name, epochs, isClosed, isOwned, fence } = row;
+          if (this.#logs.has(name)) throw misplacedRow();
+          log = this.#create(name, id);
+          this.#change(log, { epochs, isClosed, isOwned, fence });
+          log.records.restore(row);
+          break;
+        }
+        case 'cursor':
+        case 'extent':
+        case 'run':
+          if (log?.id !== row.owner) throw misplacedRow();
+          if (row.kind === 'cursor') this.#moveCursor(log, row);
+          else log.records.restore(row);
+          break;
+        case 'stream':
+        case 'producer':
+          this.streams.restore(row);
+          break;
+        default:
+          this.groups.restore(row);
+      }
   }
 }
 
 const DONE: Answer = { status: STATUS.done, value: 0 };
 const OWNED: Answer = { status: STATUS.owned, value: 0 };
+
+/** The operations that do no more than drop old records. */
+const TRIMS: ReadonlySet<number> = new Set([OPERATION.truncatePrefix, TIER_OPERATION.setRetention, TIER_OPERATION.cut]);
 
 const MAX_LIST_LENGTH = 1024;
 

@@ -6,16 +6,18 @@
  * thread (checker-thread.ts, thread.ts) runs each sequence on several instances of the machine (instance.ts), and
  * compares the instances (compare.ts). A failing sequence is shortened as far as possible before it is reported.
  *
- * The check also fails if the inputs never reached the machine's handlers, because it has then tested nothing.
+ * The check also fails if a command or query has never returned a result, because its code was then not tested
+ * (coverage.ts).
  */
 
-import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
+import { ANYTHING, integer, optionsCheck, rule } from '../../../base/options.ts';
 import { asCommonJs } from '../../../node/machine/bundle.ts';
 import type { InputOf, Machine, SettingsOf } from '../../typed/format/definition.ts';
 import { releaseOf } from '../../typed/release/release.ts';
 import { CheckerThread, loadSequences } from './checker-thread.ts';
-import type { Sequence, Sources } from './sequence.ts';
-import type { CheckFailure, Counterexample, Ending, Step } from './steps.ts';
+import { Coverage } from './coverage.ts';
+import type { Sequence } from './sequence.ts';
+import type { CheckFailure, Counterexample, Step } from './steps.ts';
 
 /** A list of example inputs, or a fast-check generator (arbitrary). An empty list skips the command or query. */
 export type Inputs<Input> = readonly Input[] | Record<'generate', (...unused: never[]) => Record<'value', Input>>;
@@ -37,6 +39,17 @@ export interface CheckOptions<Of extends Machine = Machine> {
    * @defaultValue drawn from each schema, if its library offers Standard JSON Schema
    */
   readonly queries?: InputsOf<Of, 'queries'>;
+  /**
+   * The commands and queries that may end without a result in every call, such as `['commands.confirm']`. Any other
+   * command or query that is always refused, invalid or failing makes the check fail, because its code was not tested.
+   * List a name only if no input can get through, as when it needs a random id that another command has returned.
+   * @defaultValue none
+   */
+  readonly allowUntested?: readonly (
+    | `commands.${keyof Of['definition']['commands'] & string}`
+    | `queries.${keyof Of['definition']['queries'] & string}`
+    | (Machine extends Of ? 'queries' : never)
+  )[];
   /**
    * The same seed gives the same steps.
    * @defaultValue 1
@@ -75,6 +88,8 @@ export interface CallCounts {
 export interface CheckReport {
   /** Counts by `commands.NAME` and `queries.NAME`; for a byte-level state machine, by `commands` and `queries`. */
   readonly calls: Readonly<Record<string, CallCounts>>;
+  /** The names in `allowUntested` that have indeed returned no result in any call. */
+  readonly untested: readonly string[];
   /** Whether snapshots were tested. False for a byte-level state machine without `snapshot`. */
   readonly snapshots: boolean;
 }
@@ -86,7 +101,7 @@ const HEADLINES: Readonly<Record<CheckFailure, string>> = {
   'query-changes-state': 'the state machine is not deterministic: a query changes the state',
   snapshot: 'the state machine is not restored correctly from its snapshot',
   'failed-timer': 'a timer of the state machine throws',
-  untested: 'the state machine was not tested',
+  untested: 'the state machine was not fully tested',
 };
 
 /** The error with which `checkMachine` rejects when it finds a fault. Its message includes the steps and the seed. */
@@ -113,6 +128,10 @@ export class MachineCheckError extends Error {
 const checkOptions = optionsCheck<CheckOptions>({
   commands: ANYTHING,
   queries: ANYTHING,
+  allowUntested: rule(
+    "a list of names, such as ['commands.confirm']",
+    (names) => Array.isArray(names) && names.every((name) => typeof name === 'string'),
+  ),
   seed: integer(0),
   runs: integer(1),
   steps: integer(1, 100_000),
@@ -124,10 +143,12 @@ const checkOptions = optionsCheck<CheckOptions>({
  * instances differ as workers do: in clock and randomness, in the queries that they get, and in their snapshots and
  * restarts. The package fast-check must be installed: it generates the steps, and shortens a failing sequence.
  * @param machine - The result of `defineMachine`, or the URL of any state machine's module.
- * @example await checkMachine(seats, { commands: { hold: [{ seat: 'A1', user: 'ann' }] } });
- * @throws A `MachineCheckError` if the instances diverge, or if the inputs do not reach the handlers. BAD_OPTION for a
- * wrong option, or if fast-check is missing. STATE_MACHINE_FAILED if the module cannot be loaded, or a sequence takes
- * more than a minute.
+ * @example
+ *   const claims = [{ seat: 'A1', user: 'ann' }];
+ *   await checkMachine(seats, { commands: { hold: claims, buy: claims } });
+ * @throws A `MachineCheckError` if the instances diverge, or if a command or query has never returned a result.
+ * BAD_OPTION for a wrong option, or if fast-check is missing. STATE_MACHINE_FAILED if the module cannot be loaded, or a
+ * sequence takes more than a minute.
  */
 export async function checkMachine<Of extends Machine = Machine>(
   machine: Of | URL,
@@ -140,19 +161,19 @@ export async function checkMachine<Of extends Machine = Machine>(
   const checker = new CheckerThread({ bundle, commonJs: await asCommonJs(bundle), home: module.href });
   try {
     const sources = sourcesOf(await checker.description, options);
-    const coverage = new Coverage(sources);
+    const coverage = new Coverage(sources, options.allowUntested ?? []);
     for (const sequence of drawSequences(sources, length, runs, seed)) {
       const steps = stepsOf(sequence);
       const { counterexample, outcomes } = await checker.run({ steps, isExact: false });
       if (counterexample !== null) throw await shortest(checker, sequence, counterexample, seed);
       for (const [position, step] of steps.entries()) {
         const outcome = outcomes[position];
-        if ('name' in step && outcome) coverage.add(step.name, outcome.ending, `${step.text} ${outcome.text}`);
+        if ('name' in step && outcome) coverage.add(step.name, step.text, outcome);
       }
     }
     const gap = coverage.gap();
     if (gap !== null) throw new MachineCheckError('untested', gap, [], seed);
-    return { calls: coverage.calls, snapshots: sources.canSnapshot };
+    return { calls: coverage.calls, untested: coverage.untested, snapshots: sources.canSnapshot };
   } finally {
     await checker.close();
   }
@@ -178,41 +199,4 @@ async function shortest(
   await fails(steps, true);
   const texts = steps.slice(0, last.position + 1).map(({ text }) => text);
   return new MachineCheckError(last.kind, last.detail, texts, seed);
-}
-
-/** Counts how the calls of each command and query have ended, to detect a check that has tested too little. */
-class Coverage {
-  readonly calls: Record<string, Record<Ending, number>> = {};
-  readonly #sources: Sources;
-  readonly #examples = new Map<string, string>();
-
-  constructor(sources: Sources) {
-    this.#sources = sources;
-    for (const { name } of [...sources.commands, ...sources.queries])
-      this.calls[name] = { returned: 0, refused: 0, invalid: 0, failed: 0 };
-  }
-
-  add(name: string, ending: Ending, example: string): void {
-    this.calls[name]![ending]++;
-    this.#examples.set(name, example);
-  }
-
-  /** Returns why the calls so far have covered too little for the check to pass, or null if they are enough. */
-  gap(): string | null {
-    const commands = this.#sources.commands.map(({ name }) => name);
-    if (commands.every((name) => this.calls[name]!.returned === 0))
-      return this.#explain('all inputs were refused, so no command took effect', commands);
-    const unreached = Object.entries(this.calls).filter(
-      ([, { returned, refused, failed }]) => !(returned + refused + failed),
-    );
-    const names = unreached.map(([name]) => name);
-    return names.length === 0 ? null : this.#explain(`no input has reached the handler of ${names.join(', ')}`, names);
-  }
-
-  #explain(what: string, names: readonly string[]): string {
-    const examples = names.map((name) => `  ${this.#examples.get(name) ?? `${name} was never called; raise \`runs\``}`);
-    const remedy =
-      'give valid inputs in the options `commands` and `queries`, or give an empty list to skip a command or query';
-    return [`${what}:`, ...examples, remedy].join('\n');
-  }
 }

@@ -27,5 +27,5 @@ function typedOutcome(answer: Uint8Array): Outcome {
   if (status !== OUTCOME.refused)
     return { ending: 'failed', text: `throws ${typeof value === 'string' ? value : show(value)}` };
   const { code, data } = value as RefusalFields;
-  return { ending: 'refused', text: `is refused with ${code}${data === undefined ? '' : ` ${show(data)}`}` };
+  return { ending: 'refused', code, text: `is refused with ${code}${data === undefined ? '' : ` ${show(data)}`}` };
 }

@@ -25,6 +25,8 @@ export type Ending = 'returned' | 'refused' | 'invalid' | 'failed';
 
 export interface Outcome {
   readonly ending: Ending;
+  /** The code of the `Refusal`, if the call was refused. */
+  readonly code?: string;
   /** The result or error, in human-readable form. */
   readonly text: string;
 }
@@ -36,7 +38,7 @@ export interface Outcome {
  * - `query-changes-state`: a worker that has answered a query differs from a worker that has not.
  * - `snapshot`: the state cannot be stored, or is different after `restore`.
  * - `failed-timer`: a timer's handler throws or refuses. A timer has no caller that would see the error.
- * - `untested`: the inputs did not reach the handlers, so nothing was tested.
+ * - `untested`: a command or query was refused, was invalid or failed in every call, so its code was not tested.
  */
 export type CheckFailure =
   | 'nondeterministic'

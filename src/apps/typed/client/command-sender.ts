@@ -2,123 +2,285 @@
  * Sends a client's command calls to a typed state machine. Calls that wait at the same time, and have equal options,
  * are encoded together as one log entry.
  *
- * A byte-level state machine could mistake such an entry for one of its own commands. So the first calls of a client
- * are held back until a `describe` query has shown that the cluster runs a typed machine.
+ * No call is sent until the client knows which code runs (code-check.ts). There are three reasons:
+ * - A byte-level state machine could mistake the entry for one of its own commands.
+ * - An old version of the typed runtime cannot read annotations (old-runtime.ts).
+ * - The running code may have other rules for a command than the caller's own code. Such a call is *parked* until the
+ *   deploy, and does not hold up the calls of unchanged commands.
+ *
+ * If other code has taken over since the client last asked, an entry comes back unexecuted. The client then *holds* all
+ * calls until it has decided anew, and sends them in the order in which they were made.
  */
 
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import { Batcher } from '../../../net/rpc/batcher.ts';
-import { DEFAULT_DEADLINE_MILLIS, type LogService, type ProposeOptions } from '../../../node/client/log-service.ts';
+import { Calls } from '../../../node/client/calls.ts';
+import type { LogService, ProposeOptions } from '../../../node/client/log-service.ts';
 import { inDoubt } from '../../logs/client/sender.ts';
-import { type Call, type CallOutcome, decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND } from '../format/calls.ts';
-import { utf8Length } from '../values/text.ts';
-import { describeMachine, resultOf } from './outcomes.ts';
+import {
+  bytesOfCall,
+  type Call,
+  type CallOutcome,
+  CODE_ANNOTATION_BYTES,
+  decodeOutcomes,
+  encodeCalls,
+  NO_CODE,
+  OUTCOME,
+  RUNTIME_WITH_ANNOTATIONS,
+  TYPED_COMMAND,
+} from '../format/calls.ts';
+import { CodeCheck, type Decision, deadlineOf, optionsUntil } from './code-check.ts';
+import { needsAnnotations, runtimeTooOld, withoutAnnotations } from './old-runtime.ts';
+import { resultOf } from './outcomes.ts';
+import { noteStageTimes } from './spans.ts';
 
 /**
  * The most calls in one log entry. Larger batches are no faster. With this limit, a heavy load is split into several
  * batches, so the cluster can replicate one batch while it applies another.
  */
 const MAX_BATCH_CALLS = 256;
-/**
- * The maximum encoding overhead of a call: 6 bytes for the lengths of its name, key and input, and the 1 byte with
- * which the whole log entry begins (see `encodeCalls`).
- */
-const FRAMING_BYTES = 7;
+/** A log entry begins with one byte for its kind (see `encodeCalls`). Any call may be the first of its entry. */
+const KIND_BYTES = 1;
+/** While the runtime is too old for annotations, the client asks this often whether a deploy has replaced it. */
+const ASK_AGAIN_MILLIS = 1000;
 
-/** A call whose promise is not settled yet. */
-interface Waiting extends Call {
-  resolve(result: unknown): void;
-  reject(error: unknown): void;
+/**
+ * A call whose promise is not settled yet.
+ *
+ * It is a class, because V8 watches how long the objects of each object literal live. After one stall of the cluster,
+ * it would allocate all later calls in the old generation. There they would keep their promises and inputs until the
+ * next full collection, which costs the application tens of MiB under load.
+ */
+class Waiting implements Call {
+  readonly name: string;
+  readonly key: string;
+  readonly input: Uint8Array;
+  readonly annotations: Call['annotations'];
+  readonly resolve: (result: unknown) => void;
+  readonly reject: (error: unknown) => void;
+
+  constructor(call: Call, resolve: Waiting['resolve'], reject: Waiting['reject']) {
+    this.name = call.name;
+    this.key = call.key;
+    this.input = call.input;
+    this.annotations = call.annotations;
+    this.resolve = resolve;
+    this.reject = reject;
+  }
 }
 
-/** A batch that is held back until the machine is known to be typed. */
-interface Queued {
+/** Calls that were made together, with equal options. */
+interface Batch {
   readonly calls: Waiting[];
   readonly options: ProposeOptions;
   readonly deadlineAt: number;
+  /** Batches are numbered in the order in which their calls were made. The parts of a batch keep its number. */
+  readonly number: number;
 }
 
 export class CommandSender {
-  readonly #service: LogService;
+  readonly #service: LogService & { flushCommands?(): void };
+  readonly #check: CodeCheck;
+  /** The most bytes that the calls of one entry may take, which leaves room for the annotation `code`. */
+  readonly #maxBytes: number;
   readonly #batcher = new Batcher<Waiting[]>({
-    maxBytes: () => MAX_ENTRY_BYTES,
+    maxBytes: () => this.#maxBytes,
     maxItems: MAX_BATCH_CALLS,
     create: () => [],
-    send: (calls, options) => void (this.#isTyped ? this.#propose(calls, options) : this.#askFirst(calls, options)),
+    send: (calls, options) =>
+      this.#dispatch({ calls, options, deadlineAt: deadlineOf(options), number: ++this.#batches }),
   });
-  /** The batches that are held back until `#isTyped` is true, oldest first. */
-  readonly #queue = new Set<Queued>();
-  /** Whether the cluster has confirmed that its state machine is typed. */
-  #isTyped = false;
+  /** The batches that are held back until the client knows which code runs. */
+  readonly #held = new Set<Batch>();
+  /** The batches of changed commands that wait for a deploy. Later batches may overtake them until it comes. */
+  readonly #parked = new Set<Batch>();
+  /** The decision under which batches are proposed. Null until the first batch is released. */
+  #decision: Decision | null = null;
+  #releasedAt = 0;
+  #batches = 0;
+  /** How many batches were proposed under `#decision`, and may still come back unexecuted. */
+  #unanswered = 0;
+  readonly #waits = new Calls();
+  /** The held batches that wait for `#unanswered` to reach 0. */
+  readonly #untilAnswered = new Set<{ resolve(): void }>();
 
-  constructor(service: LogService) {
+  constructor(service: LogService, check = new CodeCheck(service, null)) {
     this.#service = service;
+    this.#check = check;
+    this.#maxBytes = MAX_ENTRY_BYTES - (check.hasOwnCode ? CODE_ANNOTATION_BYTES : 0);
   }
 
-  send({ name, key, input }: Call, options: ProposeOptions): Promise<unknown> {
-    const bytes = FRAMING_BYTES + name.length + utf8Length(key) + input.length;
-    if (bytes > MAX_ENTRY_BYTES)
+  send(call: Call, options: ProposeOptions): Promise<unknown> {
+    const bytes = KIND_BYTES + bytesOfCall(call);
+    if (bytes > this.#maxBytes)
       throw new ScriptoriumError(
         'TOO_LARGE',
-        `the call of ${name} is too large: it needs ${bytes} bytes, but the limit is ${MAX_ENTRY_BYTES}`,
+        `the call of ${call.name} is too large: it needs ${bytes} bytes, but the limit is ${this.#maxBytes}`,
       );
     const calls = this.#batcher.batchFor(bytes, options);
-    return new Promise((resolve, reject) => calls.push({ name, key, input, resolve, reject }));
+    return new Promise((resolve, reject) => calls.push(new Waiting(call, resolve, reject)));
+  }
+
+  #dispatch(batch: Batch): void {
+    const decision = this.#decision;
+    if (decision !== null && decision.runtime < RUNTIME_WITH_ANNOTATIONS && this.#wantsNewerRuntime(batch.calls))
+      this.#check.doubt(decision);
+    if (decision !== null && decision === this.#check.decision && this.#held.size === 0)
+      this.#route(batch, decision, batch.options);
+    else void this.#hold(batch);
+  }
+
+  #wantsNewerRuntime(calls: readonly Call[]): boolean {
+    const isDue = systemClock.now() - this.#releasedAt > ASK_AGAIN_MILLIS;
+    return calls.some((call) => needsAnnotations(call) || (isDue && call.annotations !== undefined));
   }
 
   /**
-   * Checks that the machine is typed, and then proposes the calls. Each held batch sends its own `describe` query, so
-   * that the batch's own deadline and signal apply. The first successful answer releases all held batches.
+   * Holds a batch back until the client has decided which calls may run. Each held batch waits within its own deadline
+   * and signal. The first batch whose wait ends releases all held batches.
    */
-  async #askFirst(calls: Waiting[], options: ProposeOptions): Promise<void> {
-    const { evenIfFull: _, ...readOptions } = options;
-    const own = { calls, options, deadlineAt: deadlineOf(options) };
-    this.#queue.add(own);
+  async #hold(batch: Batch): Promise<void> {
+    this.#held.add(batch);
     try {
-      await describeMachine(this.#service, readOptions);
+      while (this.#held.has(batch)) {
+        const decision = await this.#check.decide(optionsUntil(batch.deadlineAt, batch.options));
+        if (!this.#held.has(batch)) return;
+        if (decision === this.#decision || this.#unanswered === 0) this.#release(decision);
+        else await this.#allAnswered(batch);
+      }
     } catch (error) {
-      if (this.#queue.delete(own)) for (const { reject } of calls) reject(notExecuted(error));
-      return;
+      if (this.#held.delete(batch)) for (const { reject } of batch.calls) reject(notExecuted(error));
     }
-    this.#isTyped = true;
-    for (const queued of this.#queue)
-      void this.#propose(queued.calls, { ...queued.options, deadlineMillis: millisUntil(queued.deadlineAt) });
-    this.#queue.clear();
   }
 
   /**
-   * Proposes one batch and settles its calls. If the results of one log entry grow too large, the state machine defers
-   * the entry's remaining calls. Deferred calls have not run, so this method proposes them again.
+   * Waits until all batches that were proposed under the previous decision are answered. Such a batch may come back
+   * unexecuted, and must then be sent again before any later batch.
    */
-  async #propose(calls: readonly Waiting[], options: ProposeOptions): Promise<void> {
-    const deadlineAt = deadlineOf(options);
-    const deferred: Waiting[] = [];
+  #allAnswered({ deadlineAt, options }: Batch): Promise<void> {
+    return this.#waits.start<void>(optionsUntil(deadlineAt, options), (wait) => {
+      this.#untilAnswered.add(wait);
+      wait.onEnd(() => this.#untilAnswered.delete(wait));
+    });
+  }
+
+  #release(decision: Decision): void {
+    const sets = decision === this.#decision ? [this.#held] : [this.#held, this.#parked];
+    const batches = sets.flatMap((set) => [...set]).sort((one, other) => one.number - other.number);
+    for (const set of sets) set.clear();
+    this.#decision = decision;
+    this.#releasedAt = systemClock.now();
+    for (const batch of batches) this.#route(batch, decision, remainingOptions(batch));
+  }
+
+  /** Proposes the calls that may run under `decision`, and parks the others. */
+  #route(whole: Batch, decision: Decision, options: ProposeOptions): void {
+    const { runtime, whyHeld } = decision;
+    let batch = runtime >= RUNTIME_WITH_ANNOTATIONS ? whole : { ...whole, calls: refuseAnnotated(whole.calls) };
+    if (whyHeld !== null) {
+      const isChanged = ({ name }: Call): boolean => whyHeld('command', name) !== null;
+      const changed = batch.calls.filter(isChanged);
+      if (changed.length > 0) void this.#park({ ...batch, calls: changed }, decision);
+      batch = { ...batch, calls: batch.calls.filter((call) => !isChanged(call)) };
+    }
+    if (batch.calls.length > 0) void this.#run(batch, decision, options);
+  }
+
+  async #run(batch: Batch, decision: Decision, options: ProposeOptions): Promise<void> {
+    this.#unanswered++;
+    const calls = await this.#propose(batch, decision, decision.annotation, options);
+    batch.calls.length = 0; // a batch in the old generation would keep its calls alive (see `Waiting`)
+    if (calls.length > 0) {
+      this.#check.doubt(decision);
+      void this.#hold({ ...batch, calls });
+    }
+    this.#answered();
+  }
+
+  #answered(): void {
+    if (--this.#unanswered === 0 && this.#untilAnswered.size > 0)
+      for (const wait of this.#untilAnswered) wait.resolve();
+  }
+
+  /**
+   * Lets changed commands wait for the deploy. A call with an idempotency key may repeat a call that the running code
+   * has executed, and must then not be refused as not executed. So keyed calls are first proposed with NO_CODE, which
+   * matches no code. The machine then runs none of them, but answers those whose keys it remembers.
+   */
+  async #park(whole: Batch, decision: Decision): Promise<void> {
+    const mayRecall = decision.annotation !== undefined;
+    const keyed = whole.calls.filter(({ key }) => mayRecall && key !== '');
+    let batch = whole;
+    if (keyed.length > 0) {
+      this.#unanswered++;
+      const open = new Set(await this.#propose({ ...whole, calls: keyed }, decision, NO_CODE, remainingOptions(whole)));
+      batch = { ...whole, calls: whole.calls.filter((call) => call.key === '' || open.has(call)) };
+    }
+    if (batch.calls.length > 0) this.#parked.add(batch);
+    if (keyed.length > 0) this.#answered();
+    if (batch.calls.length === 0) return;
     try {
-      const { result } = await this.#service.propose(encodeCalls(TYPED_COMMAND.calls, calls), options);
+      await this.#check.untilChanged(decision, optionsUntil(batch.deadlineAt, batch.options));
+      if (this.#parked.delete(batch)) void this.#hold(batch);
+    } catch {
+      if (!this.#parked.delete(batch)) return;
+      for (const { name, key, reject } of batch.calls)
+        reject(this.#check.refusalOf(decision, 'command', name, key === '' || mayRecall ? 'not-executed' : 'unknown'));
+    }
+  }
+
+  /**
+   * Proposes one batch and settles its calls. Resolves with the calls that did not run because other code runs. If the
+   * results of one log entry grow too large, the state machine defers the entry's remaining calls. Deferred calls have
+   * not run, so this method proposes them again.
+   */
+  async #propose(
+    batch: Batch,
+    decision: Decision,
+    code: string | undefined,
+    options: ProposeOptions,
+  ): Promise<Waiting[]> {
+    const { calls } = batch;
+    const isOld = decision.runtime < RUNTIME_WITH_ANNOTATIONS;
+    const deferred: Waiting[] = [];
+    const forOtherCode: Waiting[] = [];
+    try {
+      const command = encodeCalls(TYPED_COMMAND.calls, isOld ? calls.map(withoutAnnotations) : calls, code);
+      const applied = this.#service.propose(command, options);
+      // An entry that is not full has waited for more calls already. A full entry waits for the entries that follow it,
+      // because a batch for each entry costs more than it gains (decision 0159).
+      if (calls.length < MAX_BATCH_CALLS) this.#service.flushCommands?.();
+      const { result } = await applied;
       const outcomes = decodeOutcomes(result, calls.length);
+      if (outcomes.length > calls.length) noteStageTimes(calls, outcomes[calls.length]);
       for (let at = 0; at < calls.length; at++) {
         const call = calls[at] as Waiting;
         const outcome = outcomes[at] as CallOutcome;
         if (outcome.status === OUTCOME.deferred) deferred.push(call);
+        else if (outcome.status === OUTCOME.otherCode) forOtherCode.push(call);
         else settle(call, outcome);
       }
     } catch (error) {
       for (const { reject } of calls) reject(inDoubt(error));
     }
-    if (deferred.length > 0) void this.#propose(deferred, { ...options, deadlineMillis: millisUntil(deadlineAt) });
+    if (deferred.length === 0) return forOtherCode;
+    const again = await this.#propose({ ...batch, calls: deferred }, decision, code, remainingOptions(batch));
+    return [...forOtherCode, ...again];
   }
 }
 
-const deadlineOf = ({ deadlineMillis = DEFAULT_DEADLINE_MILLIS }: ProposeOptions): number =>
-  systemClock.now() + deadlineMillis;
+/** Rejects the calls that cannot do without their annotations, and returns the other calls. */
+function refuseAnnotated(calls: readonly Waiting[]): Waiting[] {
+  for (const call of calls) if (needsAnnotations(call)) call.reject(runtimeTooOld(call));
+  return calls.filter((call) => !needsAnnotations(call));
+}
 
-/**
- * Returns the time left until `deadlineAt`, rounded up to whole milliseconds. Proposals are sent together only if their
- * options are equal, and unrounded times would rarely give the same `deadlineMillis`.
- */
-const millisUntil = (deadlineAt: number): number => Math.max(0, Math.ceil(deadlineAt - systemClock.now()));
+const remainingOptions = ({ options, deadlineAt }: Batch): ProposeOptions => ({
+  ...options,
+  ...optionsUntil(deadlineAt, options),
+});
 
 function settle(call: Waiting, outcome: CallOutcome): void {
   try {

@@ -4,26 +4,32 @@
  * never runs the machine's code. So its methods are made on demand, for whatever name the application uses.
  *
  * In this folder, command-sender.ts batches command calls into log entries, outcomes.ts decodes answers, and watches.ts
- * implements watched queries. The other files read events, failed timers, pages of the state and rollback reports.
+ * implements watched queries. code-check.ts and checked-queries.ts keep calls from running under other rules than the
+ * caller's. The other files read events, failed timers, pages of the state and rollback reports.
  */
 
 import { onAbort } from '../../../base/abort.ts';
-import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL, withMethods } from '../../../base/options.ts';
+import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
+import { forEachShard, isSharded, SERVICE_OR_SHARDS } from '../../../node/client/by-shard.ts';
 import {
   CALL_RULES,
   type CallOptions,
   type LogService,
   type ProposeOptions,
 } from '../../../node/client/log-service.ts';
+import type { Sharded } from '../../../node/client/sharded.ts';
 import type { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
 import type { EventSchemas, Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
 import { encodeValue } from '../values/index.ts';
 import { utf8Length } from '../values/text.ts';
+import { checkedAnswers, checkedQuery } from './checked-queries.ts';
+import type { CodeCheck } from './code-check.ts';
 import { CommandSender } from './command-sender.ts';
 import { type EventLogs, logsWithEvents } from './event-logs.ts';
 import { type FailedTimers, failedTimersOf } from './failed-timers.ts';
-import { answerOf, ask, invalidInput } from './outcomes.ts';
+import { answerOf, ask, invalidInput, type Reader } from './outcomes.ts';
+import { withCommandSpans, withQuerySpans, withTrace } from './spans.ts';
 import { Watches } from './watches.ts';
 
 /** Options of a command of a typed state machine. */
@@ -31,8 +37,20 @@ export interface CommandOptions extends ProposeOptions {
   /**
    * 1 to 255 bytes of text. Of all calls with this key, from any process, only one takes effect, and the others return
    * that call's result. So a call that failed with the outcome `unknown` can simply be repeated.
+   *
+   * This is guaranteed during the key's window, which is two minutes unless the machine's `idempotency` sets another.
+   * Afterwards the key is remembered for up to a day, while there is room.
    */
   readonly idempotencyKey?: string | undefined;
+  /**
+   * 1 to 255 bytes of text that say whose key it is, such as the id of a tenant. Equal keys in two scopes are different
+   * keys, and a scope that sends too many keys is refused while other scopes still have room. Take the scope from the
+   * authenticated caller, never from a value that the caller can choose. Without `idempotencyKey`, it has no effect.
+   * @defaultValue none: all calls without a scope share one scope
+   * @example
+   *   await node.commands.hold({ seat: 'C3', user: 'ann' }, { idempotencyKey: 'order-7', idempotencyScope: 'acme' });
+   */
+  readonly idempotencyScope?: string | undefined;
 }
 
 /** Options of a watched query. */
@@ -74,11 +92,13 @@ export interface MachineClient<Of extends MachineType> {
    *
    * Rejects with:
    * - a `Refusal`;
-   * - INVALID_INPUT, with `issues`;
+   * - INVALID_INPUT, with `issues`, also for a field that the running schema would drop;
+   * - CODE_DIFFERS on an embedded node whose code has changed the command, if that code is not deployed in time;
    * - COMMAND_FAILED if the handler throws, which changes nothing;
    * - BAD_OPTION for an unknown name, an idempotency key that was used for another call, or a machine that is not
    *   typed;
-   * - OVERLOADED if no more idempotency keys can be remembered, or if memory has no room for the command's events;
+   * - OVERLOADED if the idempotency key finds no room, with `retryAfterMillis`, or if memory has no room for the
+   *   command's events;
    * - TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    *   DEADLINE_EXCEEDED or CLOSED.
    */
@@ -99,7 +119,8 @@ export interface MachineClient<Of extends MachineType> {
   /**
    * One method for each query. It yields the current answer, and then a new answer after each change. A slow reader
    * skips answers, but always gets the latest. The iterator waits while the cluster is unavailable. It throws what the
-   * query throws, or CLOSED.
+   * query throws, or CLOSED. On an embedded node whose code has changed the query, it waits for the deploy of that code,
+   * and throws CODE_DIFFERS if the deploy is refused.
    */
   readonly watch: {
     readonly [Name in keyof Of['definition']['queries']]: (
@@ -116,7 +137,20 @@ export interface MachineClient<Of extends MachineType> {
   readonly failedTimers: FailedTimers;
 }
 
-const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
+/** What `machineClient` returns for a named machine: a client for each shard, and queries that go to all shards. */
+export interface ShardedMachineClient<Of extends MachineType> extends Sharded<MachineClient<Of>> {
+  /**
+   * One method for each query. It puts the query to all shards at once, and resolves with their answers by position.
+   * Each answer is linearizable for its own shard, but the answers do not show one moment of the whole machine. Rejects
+   * as soon as one shard fails, with that shard's error.
+   */
+  readonly queryAll: {
+    readonly [Name in keyof Of['definition']['queries']]: (
+      ...call: CallArguments<Of['definition']['queries'][Name], CallOptions>
+    ) => Promise<ResultOf<Of['definition']['queries'][Name]>[]>;
+  };
+}
+
 const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
 /**
  * Limits how many methods `byName` caches. Without a limit, the cache could grow forever in an application that takes
@@ -126,14 +160,20 @@ const MAX_KEPT_METHODS = 256;
 const NO_OPTIONS = {};
 const checkCallOptions = optionsCheck<CallOptions>(CALL_RULES);
 const checkWatchOptions = optionsCheck<WatchOptions>({ signal: SIGNAL });
+/** Node.js 20 has this method of ES2024. It answers at once for a Latin-1 string, as most keys are. */
+const isWellFormed = Reflect.get(String.prototype, 'isWellFormed') as (this: string) => boolean;
+/** A UTF-16 code unit takes at most three bytes, so the bytes of a short key need not be counted. */
+const fitsAsKey = (text: string): boolean => 3 * text.length <= MAX_KEY_BYTES || utf8Length(text) <= MAX_KEY_BYTES;
+const KEY_TEXT = rule(
+  `a string of 1 to ${MAX_KEY_BYTES} bytes`,
+  // Lone surrogates are refused: UTF-8 turns them all into the same character, so different keys would collide.
+  (text) => typeof text === 'string' && text !== '' && isWellFormed.call(text) && fitsAsKey(text),
+);
 const checkCommandOptions = optionsCheck<CommandOptions>({
   ...CALL_RULES,
   evenIfFull: BOOLEAN,
-  idempotencyKey: rule(
-    `a string of 1 to ${MAX_KEY_BYTES} bytes`,
-    // Lone surrogates are refused: UTF-8 turns them all into the same character, so different keys would collide.
-    (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && utf8Length(key) <= MAX_KEY_BYTES,
-  ),
+  idempotencyKey: KEY_TEXT,
+  idempotencyScope: KEY_TEXT,
 });
 
 /**
@@ -145,35 +185,91 @@ const checkCommandOptions = optionsCheck<CommandOptions>({
  * await seats.commands.hold({ seat: 'A1', user: 'ann' }, { idempotencyKey: 'order-7' });
  * @throws BAD_OPTION.
  */
-export function machineClient<Of extends MachineType>(service: LogService): MachineClient<Of> {
-  checkArgument('service', service, SERVICE);
-  const sender = new CommandSender(service);
+export function machineClient<Of extends MachineType>(service: LogService): MachineClient<Of>;
+/**
+ * Makes a client for each shard of a named machine, and adds queries that go to all shards.
+ * @example
+ * const seats = machineClient<typeof machine>(await client.machine('seats'));
+ * await seats.shard('acme').commands.hold({ seat: 'A1', user: 'ann' });
+ * @throws BAD_OPTION.
+ */
+export function machineClient<Of extends MachineType>(machine: Sharded<LogService>): ShardedMachineClient<Of>;
+export function machineClient<Of extends MachineType>(
+  service: LogService | Sharded<LogService>,
+): MachineClient<Of> | ShardedMachineClient<Of> {
+  checkArgument('service', service, SERVICE_OR_SHARDS);
+  if (!isSharded(service)) return clientOf(service);
+  const clients = forEachShard(service, (shard) => clientOf<Of>(shard));
+  return { ...clients, queryAll: queriesOfAll(clients.shards) };
+}
+
+/** Returns the methods that put a query to all these shards. */
+export function queriesOfAll<Of extends MachineType>(
+  shards: readonly Pick<MachineClient<Of>, 'queries'>[],
+): ShardedMachineClient<Of>['queryAll'] {
+  type Query = (input: unknown, options?: CallOptions) => Promise<unknown>;
+  const queryAll = (name: string, input: unknown, options?: CallOptions) =>
+    Promise.all(shards.map(({ queries }) => (Reflect.get(queries, name) as Query)(input, options)));
+  return byName(queryAll) as ShardedMachineClient<Of>['queryAll'];
+}
+
+function clientOf<Of extends MachineType>(service: LogService): MachineClient<Of> {
+  // Only an embedded node and the worker of `startWorker` have code of their own, which may differ from the running code.
+  const { codeCheck } = service as { readonly codeCheck?: CodeCheck | undefined };
+  const sender = new CommandSender(service, codeCheck);
   const watches = new Watches(service);
 
-  // This function is not `async`, because that would cost every call a second promise.
-  function command(name: string, input: unknown, options: CommandOptions = NO_OPTIONS): Promise<unknown> {
+  // `command` and `query` are not `async`, because that would cost every call a second promise.
+  function command(
+    name: string,
+    input: unknown,
+    options: CommandOptions = NO_OPTIONS,
+    trace?: string,
+  ): Promise<unknown> {
     try {
       if (options !== NO_OPTIONS) checkCommandOptions(options);
-      return sender.send(callOf(name, input, options.idempotencyKey), options);
+      const { idempotencyKey: key, idempotencyScope: scope } = options;
+      const call = callOf(name, input, key);
+      const scoped = key === undefined || scope === undefined ? call : { ...call, annotations: { scope } };
+      return sender.send(withTrace(scoped, trace), options);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  async function query(name: string, input: unknown, options: CallOptions = NO_OPTIONS): Promise<unknown> {
-    checkCallOptions(options);
-    return await ask(service, name, queryOf(name, input), options);
+  function query(
+    name: string,
+    input: unknown,
+    options: CallOptions = NO_OPTIONS,
+    reader: Reader = service,
+  ): Promise<unknown> {
+    try {
+      checkCallOptions(options);
+      const call = callOf(name, input);
+      if (codeCheck !== undefined) return checkedQuery(reader, codeCheck, call, options);
+      return ask(reader, name, queryOf(call), options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   function watch(name: string, input: unknown, options: WatchOptions = NO_OPTIONS): AsyncGenerator<unknown, void> {
     checkWatchOptions(options);
-    const bytes = queryOf(name, input);
+    const call = callOf(name, input);
     return interruptible(service, options.signal, async function* (signal) {
-      for await (const answer of watches.answers(bytes, signal)) yield answerOf(name, answer);
+      const answers =
+        codeCheck === undefined
+          ? watches.answers(queryOf(call), signal)
+          : checkedAnswers(watches, codeCheck, call, signal);
+      for await (const answer of answers) yield answerOf(name, answer);
     });
   }
 
-  const client = { commands: byName(command), queries: byName(query), watch: byName(watch) };
+  const client = {
+    commands: byName(withCommandSpans(command)),
+    queries: byName(withQuerySpans(service, query)),
+    watch: byName(watch),
+  };
   return { ...client, logs: logsWithEvents(service), failedTimers: failedTimersOf(service) } as MachineClient<Of>;
 }
 
@@ -190,7 +286,7 @@ function callOf(name: string, input: unknown, key = ''): Call {
   }
 }
 
-const queryOf = (name: string, input: unknown): Uint8Array => encodeCalls(TYPED_QUERY.query, [callOf(name, input)]);
+const queryOf = (call: Call): Uint8Array => encodeCalls(TYPED_QUERY.query, [call]);
 
 /**
  * Returns an object on which every property is a method that invokes `call` with the property's name. `then` and
@@ -230,9 +326,10 @@ function interruptible<Item>(
     }
   })();
   const end = generator.return.bind(generator);
-  generator.return = (value) => {
+  const abortAndEnd: typeof end = (value) => {
     own.abort();
     return end(value);
   };
-  return generator;
+  // An assignment would throw in a process whose built-in prototypes are frozen.
+  return Object.defineProperty(generator, 'return', { value: abortAndEnd });
 }

@@ -10,11 +10,14 @@ import {
   decodeOutcomes,
   type MachineDescription,
   OUTCOME,
+  type Overload,
   type RefusalFields,
   TYPED_QUERY,
 } from '../format/calls.ts';
 import { Refusal } from '../format/refusal.ts';
 import { decodeValue } from '../values/index.ts';
+
+export type Reader = Pick<LogService, 'read'>;
 
 const NOT_EXECUTED = { outcome: 'not-executed' } as const;
 
@@ -33,8 +36,11 @@ export function resultOf(name: string, { status, value: bytes }: CallOutcome): u
     case OUTCOME.unknown:
     case OUTCOME.keyReused:
       throw new ScriptoriumError('BAD_OPTION', String(value));
-    case OUTCOME.overloaded:
-      throw new ScriptoriumError('OVERLOADED', String(value));
+    case OUTCOME.overloaded: {
+      if (!Array.isArray(value)) throw new ScriptoriumError('OVERLOADED', String(value));
+      const [message, retryAfterMillis] = value as unknown as Overload;
+      throw new ScriptoriumError('OVERLOADED', message, { retryAfterMillis });
+    }
     default:
       throw unreadable(new Error(`unknown outcome status ${status}`));
   }
@@ -55,7 +61,7 @@ export function answerOf(name: string, answer: Uint8Array): unknown {
 }
 
 /** Sends an encoded query, and resolves with its decoded result. `name` is used in error messages. */
-export const ask = (service: LogService, name: string, query: Uint8Array, options: CallOptions): Promise<unknown> =>
+export const ask = (service: Reader, name: string, query: Uint8Array, options: CallOptions): Promise<unknown> =>
   service.read(query, options).then(
     (answer) => answerOf(name, answer),
     (error: unknown) => Promise.reject(readFailure(error)),

@@ -59,7 +59,7 @@ export function stateQuery(options: StateOptions): Uint8Array {
  * Reads a page of the live state, for inspection. `service` is a `Client` or a `WorkerNode`. Each page is linearizable,
  * but the state may change between pages. If entries are deleted between two reads, the remaining entries move up, so
  * the second read may miss some of them.
- * @example const { value, next } = await readState(client, { path: 'accounts', limit: 20 });
+ * @example const { value, next } = await readState(client, { path: 'seats', limit: 20 });
  * @throws BAD_OPTION if nothing is at the path, or the machine is not typed. Also any error of `LogService.read`.
  */
 export async function readState(service: LogService, options: StateOptions = {}): Promise<StatePage> {

@@ -51,7 +51,7 @@ export class CallCounts {
       const { name } = calls[at]!;
       if (at === 0 || name !== calls[at - 1]!.name) start = this.#starts.get(name);
       const { status } = outcomes[at]!;
-      if (start === undefined || status === OUTCOME.deferred) continue;
+      if (start === undefined || status === OUTCOME.deferred || status === OUTCOME.otherCode) continue;
       counts[start + (status === OUTCOME.returned ? RETURNED : status === OUTCOME.failed ? FAILED : REFUSED)]!++;
     }
   }

@@ -6,20 +6,29 @@
  * format (docs/internals/value-format.md). A command or query begins with a `u8 kind`. What follows depends on the
  * kind:
  *
- *   calls:                     for each call its name, its idempotency key (`u8 length` and UTF-8; empty if there is
- *                              none), and its input as a value
+ *   calls:                     for each call its annotations, its name, its idempotency key (`u8 length` and UTF-8;
+ *                              empty if there is none), and its input as a value
  *   query:                     the same as `calls`, with exactly one call and an empty key
  *   state, probe:              a `StateRequest` (state.ts) or a `Probe` (probes.ts) in the value format
  *   checkDefinitionSummary:    a `DefinitionSummary` in the value format, as the query `definitionSummary` returns it
  *   approvedPlan:              an `ApprovedPlan` (rollback.ts) in the value format
  *   watch:                     see watch.ts
+ *   timed:                     a whole `query`, which the worker answers together with its stage times
  *   retryTimers, dropTimers,
  *   failedTimers:              see timers/format.ts, which also has the answers to these and to `fire`
+ *   deliver, skipDelivery:     see deliveries/format.ts, which also has the answers
  *   all other kinds:           nothing
+ *
+ * An annotation is an optional field of a call, such as the scope of its key: a `u8 tag`, a `u8 length` and bytes. Every
+ * tag is greater than the length of any name, so a call without annotations costs no extra byte. Version 4 of the typed
+ * runtime has no annotations, and takes a command that has one for malformed.
  *
  * An answer is a list of outcomes, each a `u8 status` and a value. The answer to `calls` has one outcome for each call,
  * and the answer to a query has one outcome. The queries `fit`, `checkDefinitionSummary` and `approvedPlan` are checks:
  * they throw if the check fails, and otherwise give an empty answer.
+ *
+ * The worker may append one more outcome, with the status 255, to the answer to `timed` or to calls of which one has
+ * the annotation `trace`. That outcome holds the stage times (telemetry.ts), and is no part of the replicated result.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -29,7 +38,15 @@ import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/t
 
 /** Commands and queries whose kind is below this number are passed on to the machine's named logs. */
 export const FIRST_TYPED_KIND = 200;
-export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211, expire: 220 } as const;
+export const TYPED_COMMAND = {
+  calls: 200,
+  fire: 201,
+  deliver: 202,
+  skipDelivery: 203,
+  retryTimers: 210,
+  dropTimers: 211,
+  expire: 220,
+} as const;
 /**
  * The kinds of queries. `fit` is sent to new code in a dry run, and throws if that code cannot work with the state that
  * the old code has left.
@@ -39,6 +56,7 @@ export const TYPED_QUERY = {
   describe: 202,
   fit: 203,
   watch: 204,
+  timed: 240,
   failedTimers: 210,
   state: 220,
   probe: 221,
@@ -66,11 +84,22 @@ export const OUTCOME = {
   unknown: 4,
   /** The idempotency key was used for another command or input. */
   keyReused: 5,
-  /** A limit was reached. The same call may succeed later. */
+  /** A limit was reached. The same call may succeed later. In place of a message, the value may be an `Overload`. */
   overloaded: 6,
   /** The call did not run, because the results of earlier calls in its log entry were too large. The client retries. */
   deferred: 7,
+  /** The call did not run, because its annotation `code` names other code than the running code. */
+  otherCode: 8,
 } as const;
+
+/** The status of the extra outcome that holds stage times. */
+export const STAGE_TIMES_STATUS = 255;
+
+const OUTCOME_NAMES = new Map<number, string>(
+  Object.entries(OUTCOME).map(([name, status]) => [status, name.replace(/[A-Z]/g, '-$&').toLowerCase()]),
+);
+/** Returns the name of a status in log lines and metrics, such as `key-reused`. */
+export const outcomeNameOf = (status: number): string => OUTCOME_NAMES.get(status) ?? String(status);
 
 /**
  * Returns true if an outcome with this status holds error messages that may differ between workers. Such a message may
@@ -83,12 +112,36 @@ export const CALL_NAME = /^[!-~]{1,200}$/;
 const MAX_CALLS = 4096;
 export const MAX_KEY_BYTES = 255;
 
+/** The first version of the typed runtime (runtime/bundle.ts) that understands annotations. */
+export const RUNTIME_WITH_ANNOTATIONS = 5;
+/** The tag of each annotation. All annotations are UTF-8 text of 1 to 255 bytes. */
+const ANNOTATION_TAGS = { scope: 240, trace: 241, code: 242 } as const;
+type AnnotationName = keyof typeof ANNOTATION_TAGS;
+const ANNOTATION_NAMES = Object.keys(ANNOTATION_TAGS) as AnnotationName[];
+const FIRST_ANNOTATION_TAG = ANNOTATION_TAGS.scope;
+
+/**
+ * Returns the id of some code: the first half of its hash. The annotation `code` holds such an id. It says that the
+ * caller has compared its own code with that code, and that the call may run only under that code. In a command, the
+ * annotation of the first call applies to all calls.
+ */
+export const codeIdOf = (hash: string): string => hash.slice(0, CODE_ID_LENGTH);
+const CODE_ID_LENGTH = 16;
+/** The size of the annotation `code`. */
+export const CODE_ANNOTATION_BYTES = 2 + CODE_ID_LENGTH;
+/** The id of no code. A call with this id never runs, but a known idempotency key still returns its first outcome. */
+export const NO_CODE = '-';
+
+/** The optional fields of a call. */
+export type Annotations = { readonly [Name in AnnotationName]?: string | undefined };
+
 export interface Call {
   readonly name: string;
   /** The idempotency key; empty if there is none. */
   readonly key: string;
   /** The handler's input, encoded in the value format. */
   readonly input: Uint8Array;
+  readonly annotations?: Annotations | undefined;
 }
 
 export interface CallOutcome {
@@ -96,6 +149,9 @@ export interface CallOutcome {
   /** The result, refusal or message, encoded in the value format. `OUTCOME` says which. */
   readonly value: Uint8Array;
 }
+
+/** The value of an outcome that says when to retry. It is an array, so that an older client still shows the message. */
+export type Overload = readonly [message: string, retryAfterMillis: number];
 
 export interface RefusalFields {
   readonly code: string;
@@ -106,24 +162,59 @@ export interface RefusalFields {
 export interface MachineDescription {
   readonly name: string;
   readonly version: number;
+  /** The version of the typed runtime that runs the machine. Older releases leave it out, and run version 4. */
+  readonly runtime?: number;
+  /**
+   * The ids of the running code and of the code that it has replaced, oldest first (runtime/code-history.ts). The list
+   * is empty until the log names its code. Older releases leave it out.
+   */
+  readonly codes?: readonly string[];
   readonly commands: readonly string[];
   readonly queries: readonly string[];
 }
 
-/** Encodes calls as a command or query of this kind. Throws a RangeError if a name or key is too long. */
-export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
-  let length = 1;
-  for (const { name, key, input } of calls) length += name.length + utf8Length(key) + input.length + 6;
+/** Returns how many bytes a call takes in a command or query. */
+export function bytesOfCall({ name, key, input, annotations }: Call): number {
+  let bytes = 1 + name.length + 1 + utf8Length(key) + 4 + input.length;
+  if (annotations !== undefined)
+    for (const annotation of ANNOTATION_NAMES) {
+      const text = annotations[annotation];
+      if (text !== undefined) bytes += 2 + utf8Length(text);
+    }
+  return bytes;
+}
+
+/**
+ * Encodes calls as a command or query of this kind. Throws a RangeError if a name or key is too long.
+ * @param code - The annotation `code` for the first call.
+ */
+export function encodeCalls(kind: number, calls: readonly Call[], code?: string): Uint8Array {
+  let length = code === undefined ? 1 : 3 + code.length;
+  for (const call of calls) length += bytesOfCall(call);
   const bytes = Buffer.allocUnsafe(length);
   let at = bytes.writeUInt8(kind);
-  for (const { name, key, input } of calls)
+  if (code !== undefined) at = writeText(code, bytes, bytes.writeUInt8(ANNOTATION_TAGS.code, at));
+  for (const { name, key, input, annotations } of calls) {
+    if (annotations !== undefined) at = writeAnnotations(annotations, bytes, at);
     at = writeValue(input, bytes, writeText(key, bytes, writeText(name, bytes, at)));
+  }
   return bytes;
+}
+
+function writeAnnotations(annotations: Annotations, bytes: Buffer, start: number): number {
+  let at = start;
+  for (const annotation of ANNOTATION_NAMES) {
+    const text = annotations[annotation];
+    if (text !== undefined) at = writeText(text, bytes, bytes.writeUInt8(ANNOTATION_TAGS[annotation], at));
+  }
+  return at;
 }
 
 function writeText(text: string, bytes: Buffer, start: number): number {
   const end = writeUtf8(text, bytes, start + 1);
-  bytes.writeUInt8(end - start - 1, start);
+  const length = end - start - 1;
+  if (length > 0xff) throw new RangeError(`a name, key or annotation has ${length} bytes; the limit is 255`);
+  bytes[start] = length;
   return end;
 }
 
@@ -135,22 +226,38 @@ function writeValue(value: Uint8Array, bytes: Buffer, start: number): number {
 /**
  * Decodes the calls of a command or query. All calls are decoded up front, so that malformed bytes cause an error
  * before any call has run. The inputs share memory with `bytes`.
+ * @param runtime - The version of the typed runtime whose format applies.
  */
-export function decodeCalls(bytes: Uint8Array): Call[] {
+export function decodeCalls(bytes: Uint8Array, runtime = RUNTIME_WITH_ANNOTATIONS): Call[] {
   const reader = new ByteReader(bytes, 1);
   const nextValue = valuesOf(reader, bytes);
   const calls: Call[] = [];
   for (let name = ''; !reader.isAtEnd; ) {
     if (calls.length === MAX_CALLS) throw new Error(`a command has at most ${MAX_CALLS} calls`);
+    const isAnnotated = bytes[reader.offset]! >= FIRST_ANNOTATION_TAG && runtime >= RUNTIME_WITH_ANNOTATIONS;
+    const annotations = isAnnotated ? readAnnotations(reader, bytes) : undefined;
     // Most calls have the same name as the previous call, whose string is then reused.
     const isSame = name !== '' && bytes[reader.offset] === name.length && isAsciiAt(name, bytes, reader.offset + 1);
     if (isSame) reader.skip(1 + name.length);
     else name = reader.ascii(CALL_NAME);
     const keyBytes = reader.u8();
     const key = keyBytes === 0 ? '' : utf8At(bytes, reader.skip(keyBytes), keyBytes);
-    calls.push({ name, key, input: nextValue() });
+    calls.push({ name, key, input: nextValue(), annotations });
   }
   return calls;
+}
+
+function readAnnotations(reader: ByteReader, bytes: Uint8Array): Annotations {
+  const annotations: { [Name in AnnotationName]?: string } = {};
+  while ((bytes[reader.offset] ?? 0) >= FIRST_ANNOTATION_TAG) {
+    const tag = reader.u8();
+    const name = ANNOTATION_NAMES[tag - FIRST_ANNOTATION_TAG];
+    const length = reader.u8();
+    if (name === undefined || length === 0 || name in annotations)
+      throw new Error(`a call has an unknown, empty or repeated annotation with the tag ${tag}`);
+    annotations[name] = utf8At(bytes, reader.skip(length), length);
+  }
+  return annotations;
 }
 
 export function encodeOutcomes(outcomes: readonly CallOutcome[]): Uint8Array {
@@ -181,13 +288,17 @@ export function withoutMessages(answer: Uint8Array): Uint8Array {
   return from === 0 ? answer : Buffer.concat([...kept, answer.subarray(from)]);
 }
 
-/** Decodes `count` outcomes. Throws BAD_FRAME for any other content, such as the answer of a byte-level machine. */
+/**
+ * Decodes `count` outcomes, and after them the outcome with stage times if there is one. Throws BAD_FRAME for any other
+ * content, such as the answer of a byte-level machine.
+ */
 export function decodeOutcomes(answer: Uint8Array, count: number): CallOutcome[] {
   const reader = new ByteReader(answer);
   const nextValue = valuesOf(reader, answer);
   const outcomes: CallOutcome[] = [];
   try {
     while (outcomes.length < count) outcomes.push({ status: reader.u8(), value: nextValue() });
+    if (answer[reader.offset] === STAGE_TIMES_STATUS) outcomes.push({ status: reader.u8(), value: nextValue() });
     reader.end();
   } catch (cause) {
     const message = 'the answer does not come from a state machine made by defineMachine';

@@ -55,6 +55,24 @@ export interface SettingsContext<Settings = unknown> {
   readonly settings: Settings;
 }
 
+/** One method of `CommandLog`. As in pino, the fields come first and are optional. An error becomes the field `err`. */
+export interface LogMethod {
+  (message: string): void;
+  (fields: object, message?: string): void;
+}
+
+/** The logger of a command or timer. Its methods never throw, and have no effect on the state or the result. */
+export interface CommandLog {
+  /** Details that help to find a fault. */
+  readonly debug: LogMethod;
+  /** A normal event. */
+  readonly info: LogMethod;
+  /** Something has gone wrong, but the command can go on. */
+  readonly warn: LogMethod;
+  /** Something has failed and needs attention. */
+  readonly error: LogMethod;
+}
+
 /**
  * What a command can do besides changing the state. If the command throws, none of these effects happen. The context is
  * valid only while the command runs.
@@ -68,6 +86,15 @@ export interface CommandContext<
   readonly now: number;
   /** The index of this log entry. Calls that were batched into one entry have the same index. */
   readonly index: number;
+  /**
+   * Writes to the `logger` of the node or worker that leads. A line appears once in the cluster, although the command
+   * runs on every worker and again in replays. Unlike the other effects, the line also appears if the command throws,
+   * and then has the field `outcome`. A crash of the leader can lose the lines of the commands that were in flight.
+   *
+   * The fields are copied at once, up to about 8 KiB. Getters and `toJSON` are not called.
+   * For instance: `context.log.info({ seat, user }, 'seat held')`.
+   */
+  readonly log: CommandLog;
   /**
    * Returns a number in [0, 1) that is the same on every worker. Within a command, `Math.random()` behaves the same
    * way. Never use the number for secrets.
@@ -151,19 +178,43 @@ export interface QueryBuilder<State, Settings = unknown> {
   ): Handler<undefined, Result>;
 }
 
-/** How many idempotency keys a machine remembers, and for how long. */
+/**
+ * How long a machine remembers idempotency keys, and how much room they may take. All times are in milliseconds on the
+ * log's clock, from the first use of a key. A deploy that changes the times changes them only for new keys.
+ *
+ * One scope can use 8/9 of each limit. So it can go on for ever with `8/9 * maxKeys` keyed calls in each window, as long
+ * as these calls, at 56 bytes plus the size of the result each, also fit into `8/9 * maxBytes`. The defaults allow 9,200
+ * calls a second with small results, and at least 5,000 with results of 200 bytes.
+ * @example
+ * const idempotency = { windowMillis: 5 * 60_000, commands: { charge: { windowMillis: 24 * 3_600_000 } } };
+ */
 export interface IdempotencyOptions {
   /**
-   * How long a key is remembered after its first use, in milliseconds on the log's clock.
-   * @defaultValue 86,400,000 (a day)
+   * For this long, a key is never forgotten. If such keys leave no room, calls with new keys fail with OVERLOADED.
+   * @defaultValue `keepMillis` if that is given, and otherwise 120,000 (two minutes)
+   */
+  readonly windowMillis?: number;
+  /**
+   * After its window, a key stays until it has this age, unless its room is needed. It cannot be below `windowMillis`.
+   * If only `keepMillis` is given, it is the window too.
+   * @defaultValue 86,400,000 (a day), or the window if that is longer
    */
   readonly keepMillis?: number;
   /**
-   * The most keys that are remembered, up to 8,000,000. The outcomes that are stored with the keys are limited too, to
-   * `max(256 * maxKeys, 16 MiB)` bytes. When either limit is reached, calls with new keys fail with OVERLOADED.
-   * @defaultValue 1,000,000
+   * The most keys that are remembered, up to 8,000,000.
+   * @defaultValue 1,250,000
    */
   readonly maxKeys?: number;
+  /**
+   * The most memory that the keys and their results take, from 16 MiB to 3 GiB. A deploy needs copies of them.
+   * @defaultValue 168 MiB, or 320 bytes for each key if `maxKeys` is given and that is more
+   */
+  readonly maxBytes?: number;
+  /**
+   * Another window for the keys of some commands, by the name of the command. It may exceed `keepMillis`.
+   * @defaultValue none: all commands have the machine's window
+   */
+  readonly commands?: Readonly<Record<string, { readonly windowMillis: number }>>;
 }
 
 /** Adds one to a decimal number at the type level: `Successor<'19'>` is `'20'`. */
@@ -198,7 +249,7 @@ export interface RollbackBounds {
    * The most commands and timers that are recorded after a migration, at most 8,000,000. Recording also stops when the
    * recorded calls reach `max(256 * maxCalls, 16 MiB)` bytes. A rollback replays the recorded calls, and blocks writes
    * while it does so. Calls that were made after recording stopped are lost in a rollback.
-   * @defaultValue 100,000
+   * @defaultValue 1,000,000
    */
   readonly maxCalls?: number;
 }
@@ -276,8 +327,8 @@ export interface CheckedDefinition<
   readonly state: (context: never) => State;
   /** For each version, the function that converts the state from the previous version. */
   readonly migrations: Readonly<Record<number, (old: never, context: never) => object>>;
-  /** How many idempotency keys are remembered, and for how long. */
-  readonly idempotency: Required<IdempotencyOptions>;
+  /** The options for idempotency keys as they were given. Their defaults depend on the version of the runtime. */
+  readonly idempotency: IdempotencyOptions;
   /** How long the state from before a migration is kept. */
   readonly rollback: Required<RollbackBounds>;
   /** The declared event logs, in an object without a prototype; null if the machine declares none. */

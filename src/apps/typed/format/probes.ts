@@ -10,6 +10,7 @@
  */
 import { crc32 } from 'node:zlib';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
+import { DELIVER } from '../deliveries/format.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import {
   type Call,
@@ -66,11 +67,11 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   ];
   if (recent === null) return probes;
   const { nowMillis } = recent;
-  const commands = lastCalls(recent.commands, TYPED_COMMAND.calls);
+  const commands = lastCalls(recent.commands.flatMap(callsOfCommand));
   const timers = decodeValue((await ask(Uint8Array.of(TYPED_QUERY.timerProbes))).value) as Probe[];
   const made: Probe[] = [
     ...commands.map(({ name, input }): Probe => ({ of: 'command', name, input, nowMillis })),
-    ...lastCalls(recent.queries, TYPED_QUERY.query).map(
+    ...lastCalls(recent.queries.flatMap((query) => callsIn(query, TYPED_QUERY.query))).map(
       ({ name, input }): Probe => ({ of: 'query', name, input, nowMillis }),
     ),
     ...timers,
@@ -109,8 +110,18 @@ export const outcomesOf: MachineRuntime['outcomesOf'] = (request, answer) => {
   );
 };
 
-const lastCalls = (requests: readonly Uint8Array[], kind: number): Call[] =>
-  fewOfEach(requests.flatMap((request) => callsIn(request, kind)).reverse(), ({ name }) => name);
+const lastCalls = (calls: readonly Call[]): Call[] => fewOfEach(calls.toReversed(), ({ name }) => name);
+
+/** Decodes the calls that a client has made in a command, or that a delivery has brought. */
+function callsOfCommand(request: Uint8Array): Call[] {
+  if (request[0] !== TYPED_COMMAND.deliver) return callsIn(request, TYPED_COMMAND.calls);
+  try {
+    const { command, events } = DELIVER.decode(request);
+    return events.map(({ input }) => ({ name: command, key: '', input }));
+  } catch {
+    return [];
+  }
+}
 
 /** Decodes the calls of a request. Returns an empty list if the request is of another kind, or malformed. */
 function callsIn(request: Uint8Array, kind: number): Call[] {

@@ -70,16 +70,6 @@ export interface KeptStateStats {
   readonly unrecorded: number;
 }
 
-export interface RollbackStats {
-  /** The kept states, oldest first. */
-  readonly kept: readonly KeptStateStats[];
-  /**
-   * When the leader should next propose the internal command `expire`, which drops expired states. The time is by the
-   * log's clock. Null if the command is not needed.
-   */
-  readonly nextMillis: number | null;
-}
-
 /** The answer to the query `rollback`. */
 export interface RollbackAnswer<Input = Uint8Array> {
   readonly version: number;

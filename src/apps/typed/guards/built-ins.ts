@@ -29,9 +29,14 @@ const EXTENDED: readonly object[] = [Date.prototype, Map.prototype, Set.prototyp
 
 let isDone = false;
 
+/** Whether a machine's code can assign the property `key` of the built-in `object`, in spite of `freezeBuiltIns`. */
+export const staysWritable = (object: object, key: Key): boolean =>
+  object === RegExp.prototype || key === POLYFILLED.get(object) || openKeysOf(object)?.includes(key) === true;
+
 export function freezeBuiltIns(): void {
   if (isDone) return;
   isDone = true;
+  restoreProto();
   for (const object of builtIns()) {
     // Leave `RegExp.prototype` alone: any change to it makes `replace` seven times slower, and a command cannot reach
     // it through a value in the state.
@@ -44,10 +49,33 @@ export function freezeBuiltIns(): void {
 }
 
 /**
+ * Undoes the flag --disable-proto in this thread. A command that touches `__proto__` would otherwise compute one result
+ * on a worker with the flag, and another on a worker without it. The flag is meant to prevent changes to
+ * `Object.prototype`, which freezing prevents here.
+ */
+function restoreProto(): void {
+  const isObject = (value: unknown): value is object => Object(value) === value;
+  try {
+    if (Reflect.get({}, '__proto__') === Object.prototype) return;
+  } catch {
+    // The flag has the value `throw`.
+  }
+  Object.defineProperty(Object.prototype, '__proto__', {
+    get(this: unknown) {
+      return Object.getPrototypeOf(this);
+    },
+    set(this: unknown, prototype: unknown) {
+      if (isObject(this) && (prototype === null || isObject(prototype))) Object.setPrototypeOf(this, prototype);
+    },
+    configurable: true,
+  });
+}
+
+/**
  * Returns every object that can be reached from the standard JavaScript globals, from `Buffer`, or from a built-in
  * iterator, a generator function or an async function.
  */
-function builtIns(): Set<object> {
+export function builtIns(): Set<object> {
   const names: string[] = runInNewContext('Object.getOwnPropertyNames(globalThis)');
   const globals = names.filter((name) => !OPEN_GLOBALS.includes(name)).map((name) => Reflect.get(globalThis, name));
   const iterators = [[], '', new Map(), new Set(), ''.matchAll(/./g)].map((one) => one[Symbol.iterator]());
@@ -130,4 +158,5 @@ function allowOverriding(object: object, key: Key): void {
  * Whether `error` is V8's refusal to change a frozen object. Callers add a hint, because V8's message gives no reason.
  */
 export const isChangeOfFrozen = (error: unknown): error is TypeError =>
-  error instanceof TypeError && /not extensible|read only property|Cannot redefine/.test(error.message);
+  error instanceof TypeError &&
+  /not extensible|read only property|Cannot redefine|Cannot delete property/.test(error.message);

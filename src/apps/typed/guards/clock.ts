@@ -15,6 +15,7 @@ import crypto from 'node:crypto';
 import os from 'node:os';
 import { Entry } from '../../../node/machine/entry.ts';
 import { callerIn, isCausedByUser, placeOf, tracedError } from './frames.ts';
+import { patch } from './patches.ts';
 import {
   currentScope,
   forbid,
@@ -70,6 +71,9 @@ interface MadeUpClock {
   /** The stack traces of the first uses. The message of each error names the function that was called. */
   readonly traces: Error[];
 }
+
+/** The host's monotonic clock, taken before the guards replace it. It may be used to measure, but never to decide. */
+export const hostNanos = process.hrtime.bigint;
 
 let madeUp: MadeUpClock | null = null;
 let hostNow = Date.now;
@@ -180,8 +184,8 @@ export function guardClock(): void {
       Reflect.construct(target, isInMachine() ? [timeOf(given)] : given, made === guarded ? target : made),
     apply: (target) => (isInMachine() ? String(new target(now('Date()'))) : target()),
   });
-  Date.prototype.constructor = guarded;
-  globalThis.Date = guarded;
+  patch(Date.prototype, 'constructor', { value: guarded });
+  patch(globalThis, 'Date', { value: guarded });
 
   forbid(performance, 'performance', ['now', 'mark', 'measure'], USE_NOW);
   forbidGetter(Object.getPrototypeOf(performance), 'performance', 'timeOrigin', USE_NOW);
@@ -199,7 +203,7 @@ function guardFormats(): void {
   const dated = (date: unknown): unknown => (date === undefined ? now('formatting the present time') : date);
   replace(prototype, 'formatToParts', (self, [date], original) => original.call(self, dated(date)));
   const formatOf = Object.getOwnPropertyDescriptor(prototype, 'format')?.get as () => Method;
-  Object.defineProperty(prototype, 'format', {
+  patch(prototype, 'format', {
     get(this: unknown) {
       const format = formatOf.call(this);
       return (date: unknown) => format(isInMachine() ? dated(date) : date);

@@ -31,8 +31,8 @@ export function disguiseDrafts(): void {
   onCopies(util, 'isDeepStrictEqual', 2);
   for (const owner of [assert, assert.strict]) for (const name of COMPARISONS) onCopies(owner, name, 2);
 
-  replace(util.types, 'isMap', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'map');
-  replace(util.types, 'isSet', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'set');
+  replace(util.types, 'isMap', (_, [value], original) => original(value) || draftOf(value)?.kind === 'map');
+  replace(util.types, 'isSet', (_, [value], original) => original(value) || draftOf(value)?.kind === 'set');
 
   // Replace these methods on Set.prototype, not just on drafts, because some libraries call them directly, as in
   // `Set.prototype.difference.call(draft, …)`.

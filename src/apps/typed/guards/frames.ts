@@ -13,7 +13,13 @@ interface Frame {
 
 const FRAME = /^ {4}at (?:.*? \()?(?:file:\/\/)?(\/.*\/)([^/]+:\d+):\d+\)?$/gm;
 
-/** Returns the frames of the user's files and of libraries, innermost first. Node.js and this package are left out. */
+/** Yarn's Plug'n'Play lies in the user's project, but is part of the module loader. It reads the clock for its caches. */
+const PLUG_AND_PLAY = /^\.pnp\.c?js:/;
+
+/**
+ * Returns the frames of the user's files and of libraries, innermost first. Node.js, its module loader and this package
+ * are left out.
+ */
 function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
   const own = new URL('../../../', import.meta.url);
   // With source maps, frames name the files in src/ instead of the compiled files in dist/src/, so match both.
@@ -23,6 +29,7 @@ function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
   ]);
   return [...String(stack).matchAll(FRAME)]
     .filter(([, directory = '']) => !ownDirectories.some((path) => directory.startsWith(path)))
+    .filter(([, , place = '']) => !PLUG_AND_PLAY.test(place))
     .map(([, directory = '', place = '']) => ({ place, isLibrary: directory.includes('/node_modules/') }));
 }
 

@@ -9,6 +9,7 @@
  */
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { callerIn, placeOf, tracedError } from './frames.ts';
+import { patch } from './patches.ts';
 
 /** The scope of a command is its log entry. Any other scope is a name for error messages, such as "a query". */
 type Scope = EntryContext | string;
@@ -42,6 +43,16 @@ export function within<Result>(next: Scope, work: () => Result): Result {
     return work();
   } finally {
     scope = before;
+  }
+}
+
+/** Like `within`, for work that must not affect the running command. The refusals during `work` are not counted. */
+export function aside(next: Scope, work: () => void): void {
+  const before = { refusals, lastRefusal };
+  try {
+    within(next, work);
+  } finally {
+    ({ refusals, lastRefusal } = before);
   }
 }
 
@@ -90,7 +101,7 @@ export function forbid(
 export function forbidGetter(owner: object, ownerName: string, name: string, remedy: string): void {
   const original = Object.getOwnPropertyDescriptor(owner, name)?.get;
   if (original === undefined) return;
-  Object.defineProperty(owner, name, {
+  patch(owner, name, {
     get(this: unknown) {
       const isRefused = scope === LOADING ? isDirect(tracedError()) : scope !== null;
       return isRefused ? refuse(`${ownerName}.${name}`, remedy) : original.call(this);
@@ -112,7 +123,7 @@ export function replace(
     return scope === null ? (original as Method).apply(this, given) : inside(this, given, original as Method);
   }
   Object.defineProperties(guarded, Object.getOwnPropertyDescriptors(original));
-  Object.defineProperty(owner, name, { value: guarded, writable: true, configurable: true });
+  patch(owner, name, { value: guarded, writable: true, configurable: true });
 }
 
 /** Wraps a class, so that within a machine its arguments pass through `convert`, in calls with or without `new`. */
@@ -121,6 +132,6 @@ export function replaceConstructor(owner: object, name: string, convert: (given:
     construct: (target, given, made) => Reflect.construct(target, scope === null ? given : convert(given), made),
     apply: (target, self, given) => Reflect.apply(target, self, scope === null ? given : convert(given)),
   });
-  guarded.prototype.constructor = guarded;
-  Reflect.set(owner, name, guarded);
+  patch(guarded.prototype, 'constructor', { value: guarded });
+  patch(owner, name, { value: guarded });
 }

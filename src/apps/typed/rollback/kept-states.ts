@@ -4,24 +4,35 @@
  * Before each migration, a snapshot of the user's state is kept here. Afterwards, every "run" is recorded (trace.ts). A
  * run is one execution of a command or timer that takes effect. To roll back, the old code restores the kept state and
  * replays the runs (runtime/roll-back-state.ts). A kept state expires after `rollback.keepMillis`. It is then dropped
- * by the `expire` command, which service.ts proposes.
+ * by the `expire` command, which ../server/services.ts proposes.
  *
  * All of this is replicated state, so it survives restarts and failovers. In a snapshot of the state machine, a header
- * (`HEAD`) comes first. Each kept state follows, as its snapshot pieces and then its runs.
+ * (`HEAD`) comes first. Each kept state follows, as its snapshot pieces and then its runs (recorded-runs.ts). Version 4
+ * of the runtime writes each run as a piece of its own.
  */
+
 import { crc32 } from 'node:zlib';
+import type { BoundUse } from '../../../base/alarms/bounds.ts';
 import type { Entry } from '../../../node/machine/entry.ts';
+import { frozenValue, joinFrozen, snapshotOf } from '../../../node/machine/freezing/pieces.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME, type Call } from '../format/calls.ts';
 import type { RollbackBounds } from '../format/definition.ts';
-import type { KeptStateStats, RollbackAnswer, RollbackReport, RollbackStats } from '../format/rollback.ts';
+import type { KeptStateStats, RollbackAnswer, RollbackReport } from '../format/rollback.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
+import { hasLoneSurrogate } from '../values/format.ts';
 import { decodeValue, encodeValue, Store } from '../values/index.ts';
+import { type Progressed, perPiece } from '../values/progress.ts';
+import { RecordedRuns } from './recorded-runs.ts';
 import { RUN, type Run, TEXT, Trace } from './trace.ts';
 
 const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 
 /** Several states are kept, so that a rollback can undo several migrations, such as a faulty one and a failed fix. */
-const MAX_STATES = 4;
+const MAX_STATES = 8;
+/** Replaces MAX_STATES for version 4 of the runtime. */
+const MAX_STATES_IN_RUNTIME_4 = 4;
 /** The byte limit for the runs of one kept state is this value times the option `rollback.maxCalls`. */
 const BYTES_PER_RUN = 256;
 /** The byte limit for runs is never below this, so that a small `maxCalls` still leaves space for large inputs. */
@@ -29,13 +40,24 @@ const MIN_RUN_BYTES = 16 * 1024 * 1024;
 /** How long the report of a rollback is kept. The operator needs time to read it, even if `keepMillis` is short. */
 const REPORT_MILLIS = 24 * 60 * 60 * 1000;
 
+/** No text in UTF-8 has this byte. */
+const UTF16_MARK = 0xff;
+/** The name of a field in UTF-8. UTF-8 cannot hold a lone surrogate, so such a name is UTF16_MARK and UTF-16LE. */
+const FIELD = bytes(u32).convert(
+  (name) => (name[0] === UTF16_MARK ? Buffer.from(name).toString('utf16le', 1) : Buffer.from(name).toString()),
+  (name) =>
+    hasLoneSurrogate(name)
+      ? Buffer.concat([Uint8Array.of(UTF16_MARK), Buffer.from(name, 'utf16le')])
+      : Buffer.from(name),
+);
+
 const HEAD = struct({
   states: list(
     u8,
     struct({
       version: u32,
       code: nullable(struct({ file: TEXT, hash: TEXT })),
-      fields: list(u32, TEXT),
+      fields: list(u32, FIELD),
       sinceMillis: nullable(u64),
       pieces: u32,
       runs: u32,
@@ -61,16 +83,11 @@ class KeptState implements Expiring {
   sinceMillis: number | null = null;
   /** The state as the pieces of a snapshot, which need far less memory than a live `Store`. */
   readonly pieces: Uint8Array[] = [];
-  /**
-   * The encoded runs between this state's migration and the next. They are held as Latin-1 strings, which use less
-   * memory than Uint8Arrays.
-   */
-  readonly runs: string[] = [];
+  /** The encoded runs between this state's migration and the next. */
+  readonly runs = new RecordedRuns();
   /** The number of runs that were not recorded because a limit was reached, by the name of the command or timer. */
   readonly unrecorded = new Map<string, number>();
   pieceBytes = 0;
-  runBytes = 0;
-  checksum = 0;
 
   constructor(version: number, fields: readonly string[], code: KeptStateStats['code']) {
     this.version = version;
@@ -81,13 +98,7 @@ class KeptState implements Expiring {
   addPiece(piece: Uint8Array): void {
     this.pieces.push(new Uint8Array(piece));
     this.pieceBytes += piece.length;
-    this.checksum = crc32(piece, this.checksum);
-  }
-
-  addRun(run: Uint8Array): void {
-    this.runs.push(Buffer.from(run.buffer, run.byteOffset, run.length).toString('latin1'));
-    this.runBytes += run.length;
-    this.checksum = crc32(run, this.checksum);
+    this.runs.checksum = crc32(piece, this.runs.checksum);
   }
 
   count(name: string, count = 1): void {
@@ -110,13 +121,30 @@ export interface RollbackTarget extends Versioned {
 
 export class KeptStates {
   readonly #options: Required<RollbackBounds>;
+  readonly #runtime: number;
+  readonly #maxStates: number;
   /** The kept states, oldest first. */
   readonly #states: KeptState[] = [];
   /** The encoded report of the last rollback. It is replicated, because nothing else lists the calls that were lost. */
   #last: (Expiring & { readonly report: Uint8Array }) | null = null;
 
-  constructor(options: Required<RollbackBounds>) {
+  constructor(options: Required<RollbackBounds>, runtime: number) {
     this.#options = options;
+    this.#runtime = runtime;
+    this.#maxStates = runtime >= RUNTIME_WITH.longRollbacks ? MAX_STATES : MAX_STATES_IN_RUNTIME_4;
+  }
+
+  get statesUse(): BoundUse {
+    return { used: this.#states.length, limit: this.#maxStates };
+  }
+
+  /** The runs of the newest kept state. If they are large, the limit is how many runs of their average size fit. */
+  get runsUse(): BoundUse {
+    const { count = 0, bytes = 0 } = this.#states.at(-1)?.runs ?? {};
+    const { maxCalls } = this.#options;
+    if (count === 0) return { used: 0, limit: maxCalls };
+    const fitting = Math.ceil((count * this.#maxRunBytes) / bytes);
+    return { used: count, limit: this.#isRecording ? Math.min(maxCalls, fitting) : count };
   }
 
   get isEmpty(): boolean {
@@ -136,12 +164,12 @@ export class KeptStates {
   }
 
   /** Keeps a snapshot of `store`, which is about to be migrated. `code` names the code that last ran on it. */
-  keep({ version, fields, store }: Versioned, code: KeptStateStats['code']): void {
+  keep({ version, fields, store }: Versioned, code: KeptStateStats['code'], progressed?: Progressed): void {
     this.#last = null;
     if (this.#options.keepMillis === 0) return;
     const state = new KeptState(version, fields, code);
-    for (const piece of store.snapshot()) state.addPiece(piece);
-    if (this.#states.push(state) > MAX_STATES) this.#states.shift();
+    for (const piece of perPiece(store.snapshot(), progressed)) state.addPiece(piece);
+    if (this.#states.push(state) > this.#maxStates) this.#states.shift();
   }
 
   /** Returns a `Trace` to record the run that is about to start, or null if runs are not being recorded. */
@@ -162,7 +190,7 @@ export class KeptStates {
 
   record(run: Run): void {
     const newest = this.#states.at(-1);
-    if (this.#isRecording) newest?.addRun(RUN.encode(run));
+    if (this.#isRecording) newest?.runs.add(RUN.encode(run));
     else newest?.count(run.name);
   }
 
@@ -177,13 +205,13 @@ export class KeptStates {
    * Removes the kept state of `version` and all newer kept states. Returns the state of `version`, with the runs of all
    * the removed states. Returns null if no state of that version is kept.
    */
-  take(version: number): RollbackTarget | null {
+  take(version: number, progressed?: Progressed): RollbackTarget | null {
     const position = this.#states.findIndex((state) => state.version === version);
     if (position < 0) return null;
     const taken = this.#states.splice(position);
     const { pieces, fields } = taken[0] as KeptState;
     return {
-      store: Store.restore(pieces),
+      store: Store.restore(perPiece(pieces, progressed)),
       version,
       fields,
       runs: runsOf(taken),
@@ -208,11 +236,11 @@ export class KeptStates {
     if (isExpired(this.#last)) this.#last = null;
   }
 
-  /** Returns what is kept and when the next `expire` is due, for service.ts. Null if no state and no report is kept. */
-  stats(isHeld: boolean): RollbackStats | null {
+  /** Returns when the next `expire` command is due, on the log's clock; null if none is needed. */
+  nextExpiryMillis(isHeld: boolean): number | null {
     if (this.isEmpty && this.#last === null) return null;
     const times = this.#expiring.map((one) => this.#until(one)).filter((until) => until === null || !isHeld);
-    return { kept: this.kept, nextMillis: times.length === 0 ? null : Math.min(...times.map((until) => until ?? 0)) };
+    return times.length === 0 ? null : Math.min(...times.map((until) => until ?? 0));
   }
 
   get kept(): KeptStateStats[] {
@@ -220,38 +248,54 @@ export class KeptStates {
       version: state.version,
       code: state.code,
       untilMillis: this.#until(state),
-      bytes: state.pieceBytes + state.runBytes,
-      recorded: state.runs.length,
+      bytes: state.pieceBytes + state.runs.bytes,
+      recorded: state.runs.count,
       unrecorded: [...state.unrecorded.values()].reduce((sum, count) => sum + count, 0),
     }));
   }
 
   digest(): string {
-    return this.#states.map(({ checksum, sinceMillis, unrecorded }) => [checksum, sinceMillis, ...unrecorded]).join();
+    return this.#states.map(({ runs, sinceMillis, unrecorded }) => [runs.checksum, sinceMillis, ...unrecorded]).join();
+  }
+
+  freeze(): FrozenState {
+    const head = frozenValue('the kept states', HEAD, this.#head());
+    return joinFrozen([head, ...this.#states.map(({ pieces, runs }) => runs.freeze(pieces))]);
   }
 
   *snapshot(): Generator<Uint8Array, void> {
-    const states = this.#states.map((state) => ({
-      ...state,
-      pieces: state.pieces.length,
-      runs: state.runs.length,
-      unrecorded: Array.from(state.unrecorded, ([name, count]) => ({ name, count })),
-    }));
-    yield HEAD.encode({ states, last: this.#last });
+    if (this.#runtime >= RUNTIME_WITH.longRollbacks) return yield* snapshotOf(() => this.freeze());
+    yield HEAD.encode(this.#head());
     for (const { pieces, runs } of this.#states) {
       yield* pieces;
-      for (const run of runs) yield Buffer.from(run, 'latin1');
+      yield* runs;
     }
   }
 
-  restore(next: () => Uint8Array): void {
+  #head(): codec.ValueOf<typeof HEAD> {
+    const states = this.#states.map(({ version, code, fields, sinceMillis, pieces, runs, unrecorded }) => ({
+      version,
+      code: code && { file: code.file, hash: code.hash },
+      // Version 4 of the runtime knows only UTF-8, in which each lone surrogate becomes U+FFFD.
+      fields: this.#runtime >= RUNTIME_WITH.longRollbacks ? fields : fields.map((name) => Buffer.from(name).toString()),
+      sinceMillis,
+      pieces: pieces.length,
+      runs: runs.count,
+      unrecorded: Array.from(unrecorded, ([name, count]) => ({ name, count })),
+    }));
+    return { states, last: this.#last && { ...this.#last } };
+  }
+
+  /** Reads the pieces that `snapshot` has yielded under version `writtenBy` of the runtime. */
+  restore(next: () => Uint8Array, writtenBy: number): void {
     const { states, last } = HEAD.decode(next());
     this.#last = last && { sinceMillis: last.sinceMillis, report: new Uint8Array(last.report) };
     for (const { version, fields, code, sinceMillis, pieces, runs, unrecorded } of states) {
       const state = new KeptState(version, fields, code);
       state.sinceMillis = sinceMillis;
       while (state.pieces.length < pieces) state.addPiece(next());
-      while (state.runs.length < runs) state.addRun(next());
+      if (writtenBy >= RUNTIME_WITH.longRollbacks) state.runs.restore(next);
+      else while (state.runs.count < runs) state.runs.add(next());
       for (const { name, count } of unrecorded) state.count(name, count);
       this.#states.push(state);
     }
@@ -260,8 +304,11 @@ export class KeptStates {
   get #isRecording(): boolean {
     const newest = this.#states.at(-1);
     if (newest === undefined || newest.unrecorded.size > 0) return false;
-    const { maxCalls } = this.#options;
-    return newest.runs.length < maxCalls && newest.runBytes < Math.max(MIN_RUN_BYTES, maxCalls * BYTES_PER_RUN);
+    return newest.runs.count < this.#options.maxCalls && newest.runs.bytes < this.#maxRunBytes;
+  }
+
+  get #maxRunBytes(): number {
+    return Math.max(MIN_RUN_BYTES, this.#options.maxCalls * BYTES_PER_RUN);
   }
 
   get #expiring(): readonly Expiring[] {
@@ -275,5 +322,5 @@ export class KeptStates {
 }
 
 function* runsOf(states: readonly KeptState[]): Generator<Run, void> {
-  for (const { runs } of states) for (const run of runs) yield RUN.decode(Buffer.from(run, 'latin1'));
+  for (const { runs } of states) for (const run of runs) yield RUN.decode(run);
 }

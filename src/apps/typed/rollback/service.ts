@@ -3,28 +3,19 @@
  * then records the later calls, so that a rollback can replay them on that copy (kept-states.ts). Calls beyond
  * `rollback.maxCalls` are not recorded, and a rollback would lose them.
  *
- * The service shows the kept states in the worker's status, and raises an alarm if a rollback would lose calls. A state
- * machine has no clock of its own, so on the leader the service also proposes an `expire` command when a kept state is
- * due to be dropped.
+ * The service shows the kept states in the worker's status, and raises an alarm if a rollback would lose calls.
  */
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCounted } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';
 import type { Service, WorkerContext } from '../../../node/worker/service.ts';
-import { TYPED_COMMAND } from '../format/calls.ts';
-import type { KeptStateStats, RollbackStats } from '../format/rollback.ts';
-
-const EXPIRE = Uint8Array.of(TYPED_COMMAND.expire);
+import type { KeptStateStats } from '../format/rollback.ts';
 
 export function rollbackService(worker: WorkerContext): Service {
   let kept: readonly KeptStateStats[] = [];
   return {
-    applied(report: RollbackStats | null | undefined) {
-      kept = report?.kept ?? [];
-      worker.wakeAt(report?.nextMillis ?? null);
-    },
-    async wake() {
-      await worker.client.propose(EXPIRE, { evenIfFull: true });
+    applied(report: readonly KeptStateStats[] | null | undefined) {
+      kept = report ?? [];
     },
     checkAlarms: () => updateRollbackAlarm(worker.alarms, kept, worker.isLeader()),
     status: () => (kept.length === 0 ? undefined : rollbackStatus(kept)),

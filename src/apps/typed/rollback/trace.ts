@@ -6,11 +6,13 @@
  * checksums of the validated input, the result, the emitted events and the timer changes. The replay compares these
  * checksums to detect whether the old code behaves differently.
  */
+
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../../node/machine/entry.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME } from '../format/calls.ts';
-import type { CommandContext, Handler } from '../format/definition.ts';
+import type { CommandContext, CommandLog, Handler } from '../format/definition.ts';
 import { encodeValue } from '../values/index.ts';
 
 const { ascii, bytes, flag, list, struct, u32, u64 } = codec;
@@ -40,6 +42,9 @@ export const RUN = struct({
 });
 export type Run = codec.ValueOf<typeof RUN>;
 
+/** Returns the field `log` of a context. Version 4 of the runtime has no such field, and passes undefined. */
+export const logOf = (log: CommandLog | undefined) => (log === undefined ? {} : { log }) as Pick<CommandContext, 'log'>;
+
 export class Trace {
   readonly seeds: number[];
   readonly cancelled: boolean[] = [];
@@ -61,6 +66,7 @@ export class Trace {
     this.#add('input', input);
     const traced: CommandContext = {
       settings: context.settings,
+      ...logOf(context.log),
       get now() {
         return context.now;
       },
@@ -99,12 +105,14 @@ export class Trace {
 
 /**
  * Returns bytes or text from which to compute the checksum of `value`. Falls back to JSON, because an input or event
- * may hold class instances, which `encodeValue` refuses. Never throws, because tracing must not make a command fail.
+ * may hold class instances, which `encodeValue` refuses. Tracing must not make a command fail, so this throws only a
+ * failed allocation.
  */
 function comparable(value: unknown): Uint8Array | string {
   try {
     return encodeValue(value);
-  } catch {
+  } catch (error) {
+    rethrowFailedAllocation(error);
     try {
       return JSON.stringify(value) ?? '?';
     } catch {

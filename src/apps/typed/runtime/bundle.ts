@@ -5,37 +5,40 @@
  * src/apps/typed. All workers must therefore switch to a new runtime at the same log entry. To achieve this, the last
  * line of a bundle names the runtime version. A package with a newer runtime thus makes a different bundle from the
  * same source, and the switch happens like any other deploy.
+ *
+ * The runtime of a state never goes down, because an older runtime has no place for parts of a newer one's state. So a
+ * bundle names only the lowest version that it runs with. When a rollback brings an old bundle back, its machine goes
+ * on with the version of the snapshot that it restores (machine.ts). That too follows from the log alone.
  */
 
+import { loadModule } from '../../../base/require-module.ts';
+import { checkNodeVersion } from '../../../base/supported-node.ts';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { outcomesOf, probesFor } from '../format/probes.ts';
-import { whileLoading } from './determinism.ts';
+import { markedVersion, markOf } from '../format/seal.ts';
 
 /**
  * The version of the behaviour of src/apps/typed, including the named logs of typed machines. Increment it with any
  * change that could make the same log entries produce different results, a different digest or a different snapshot.
  * The recorded history in test/golden/machines helps to detect such changes.
  */
-export const RUNTIME_VERSION = 4;
+export const RUNTIME_VERSION = 5;
 /**
  * The oldest runtime version whose bundles this package can run. It must not exceed the runtime version of the last
  * release, or clusters of that release could not be upgraded.
  *
- * Old bundles must behave as they always did. So code that changes behaviour must check the bundle's version, which is
- * the field `runtime` in parts.ts.
+ * Old bundles must behave as they always did. So code that changes behaviour must check the machine's version, which
+ * is the field `runtime` in parts.ts, against a row of ../format/runtimes.ts.
  */
 export const OLDEST_RUNTIME_VERSION = 4;
-
-const MARK = /^\/\/ typed runtime (\d+)/;
-const markOf = (version: number): string => `// typed runtime ${version}\n`;
 
 let loaded = RUNTIME_VERSION;
 
 /**
  * Returns the runtime version of the bundle that this thread loaded last. A state machine reads this when it is
- * created, to learn its own version. That works because a thread creates a bundle's state machine before it loads the
- * next bundle.
+ * created, to learn the version that it begins with. That works because a thread creates a bundle's state machine
+ * before it loads the next bundle.
  */
 export const loadedVersion = (): number => loaded;
 
@@ -48,6 +51,15 @@ export function checkRuntime(version: number, what: string): void {
   );
 }
 
+/**
+ * Loads the code that runs typed machines. Only the threads that run one need it. The guards must not be installed yet
+ * when that code is loaded, because the loader of Node.js and the modules' top levels would then run under them.
+ */
+async function loadRuntime(): Promise<typeof import('./determinism.ts')> {
+  await loadModule(import.meta.url, './machine.js');
+  return await loadModule(import.meta.url, './determinism.js');
+}
+
 /** The hooks with which a worker bundles, loads and deploys a typed state machine. Applications do not need them. */
 export const MACHINE_RUNTIME: MachineRuntime = {
   recognizes: (text) => text.includes('defineMachine'),
@@ -57,11 +69,14 @@ export const MACHINE_RUNTIME: MachineRuntime = {
       { length: RUNTIME_VERSION - OLDEST_RUNTIME_VERSION },
       (_, at) => sealed.slice(0, -markOf(RUNTIME_VERSION).length) + markOf(OLDEST_RUNTIME_VERSION + at),
     ),
+  preload: loadRuntime,
   async load(text, evaluate) {
-    const version = Number(MARK.exec(text.slice(text.lastIndexOf('\n', text.length - 2) + 1))?.[1]);
+    checkNodeVersion();
+    const version = markedVersion(text);
     checkRuntime(version, 'the state machine was bundled for');
     loaded = version;
-    return await whileLoading(text, evaluate);
+    const { whileLoading } = await loadRuntime();
+    return await whileLoading(text, evaluate, version);
   },
   dryRunQuery: Uint8Array.of(TYPED_QUERY.fit),
   probesFor,

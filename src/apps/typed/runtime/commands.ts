@@ -5,10 +5,16 @@
 
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import type { Entry } from '../../../node/machine/entry.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import { type Call, type CallOutcome, hasErrorMessage, OUTCOME } from '../format/calls.ts';
 import type { CommandContext, Handler, TimerOptions } from '../format/definition.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
+import { logOf } from '../rollback/trace.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
+import { OTHER_CODE } from './code-history.ts';
+import { validatedWhole } from './dropped-fields.ts';
+import { idOfCall } from './keys.ts';
 import { checkInput, describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
@@ -58,6 +64,8 @@ export class Commands {
   readonly #context: CommandContext;
   /** The log entry of the running handler; null while no handler runs. */
   #entry: EntryContext | null = null;
+  /** False while the calls of an entry are meant for other code. They then only get the outcomes of known keys. */
+  #mayRun = true;
 
   constructor(definition: ConfiguredDefinition, parts: Parts) {
     this.#definition = definition;
@@ -69,6 +77,7 @@ export class Commands {
     // The methods are arrow functions, so that a handler may destructure its context.
     this.#context = Object.freeze({
       settings: definition.context.settings,
+      ...logOf(parts.runtime >= RUNTIME_WITH.telemetry ? parts.recorder.log : undefined),
       get now() {
         return entry().timestampMillis;
       },
@@ -87,9 +96,13 @@ export class Commands {
   call(calls: readonly Call[], entry: Entry): CallOutcome[] {
     let bytes = 0;
     let messageBytes = 0;
-    return calls.map((call) => {
+    this.#mayRun = this.#parts.codes.admits(calls[0]);
+    const { recorder } = this.#parts;
+    return calls.map((call, position) => {
       if (bytes > ENOUGH_RESULT_BYTES) return DEFERRED;
+      recorder.beginCall(call);
       const outcome = this.#call(call, entry);
+      recorder.endCall(call.name, outcome.status, position);
       if (hasErrorMessage(outcome.status)) {
         messageBytes += outcome.value.length;
         return messageBytes > MAX_MESSAGE_BYTES ? withMessageOmitted(outcome.status) : outcome;
@@ -101,12 +114,19 @@ export class Commands {
 
   /** Runs the timers that are due at the time of `entry`. */
   fireDue(entry: Entry): void {
-    const fire = ({ command, input }: Timer): void => {
+    const { recorder } = this.#parts;
+    const fire = (timer: Timer): void => {
+      const { command, input } = timer;
+      recorder.beginTimer(timer);
       try {
         this.#run(timerHandler(this.#definition, command), { name: command, key: '', input }, entry, true);
       } catch (error) {
+        rethrowFailedAllocation(error);
+        recorder.threw(error);
+        recorder.endTimer(timer, OUTCOME.failed);
         throw error instanceof Rejection ? error : new Error(describeThrown(error));
       }
+      recorder.endTimer(timer, OUTCOME.returned);
     };
     this.#parts.timers.fireDue(entry.timestampMillis, fire);
   }
@@ -120,29 +140,20 @@ export class Commands {
     }
   }
 
-  /** Runs one call, unless its idempotency key is already known. */
+  /** Runs one call, unless its idempotency key is already known, or finds no room. */
   #call(call: Call, entry: Entry): CallOutcome {
     if (call.key === '') return this.#attempt(call, entry);
     const { keys } = this.#parts;
-    keys.forgetExpired(entry.timestampMillis);
-    const earlier = keys.recall(call);
-    if (earlier === 'other')
-      return outcomeOf(
-        OUTCOME.keyReused,
-        'this idempotency key was used with another command or input; take a new key',
-      );
+    const id = idOfCall(call);
+    const earlier = keys.recall(call, id, entry.timestampMillis);
     if (earlier !== null) return earlier;
-    if (keys.isFull)
-      return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
     const outcome = this.#attempt(call, entry);
-    // Remember only results and refusals. After any other outcome, the client may retry with the same key, for example
-    // after a bug in the handler has been fixed.
-    if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
-      keys.remember(call, outcome, entry.timestampMillis);
+    keys.remember(call, id, outcome, entry.timestampMillis);
     return outcome;
   }
 
   #attempt(call: Call, entry: Entry): CallOutcome {
+    if (!this.#mayRun) return OTHER_CODE;
     const { name } = call;
     const { commands } = this.#definition;
     try {
@@ -150,6 +161,7 @@ export class Commands {
       if (handler === undefined) throw unknownName('command', name, commands);
       return this.#run(handler, call, entry, false);
     } catch (error) {
+      this.#parts.recorder.threw(error instanceof Ended ? error.thrown : error);
       return outcomeOfUndone(error, name);
     }
   }
@@ -160,7 +172,11 @@ export class Commands {
     const { name } = call;
     // As long as `kept` holds the state from before a migration, record each call, so that a rollback can replay it.
     const trace = kept.isEmpty ? null : kept.trace(entry);
-    const input = validated(handler, name, decodeValue(call.input));
+    // Only a client can be told of a dropped field. A timer's input was accepted when the timer was set.
+    const mustKeepFields = this.#parts.runtime >= RUNTIME_WITH.wholeInputs && !isTimer && !isRehearsal;
+    const input = mustKeepFields
+      ? validatedWhole(handler, name, call.input, entry)
+      : validated(handler, name, decodeValue(call.input));
     let outcome: CallOutcome;
     this.#entry = entry;
     try {
@@ -172,7 +188,7 @@ export class Commands {
               ? handler.run(state as never, input as never, this.#context as never)
               : trace.run(handler, state, input, this.#context);
         } catch (error) {
-          throw isTimer && !isRehearsal ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
+          throw isTimer && !isRehearsal ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES), error);
         }
         // Undo a command that emits events while too many records wait to be flushed. This check never fails a timer,
         // because timers do not fire while that backlog lasts.
@@ -222,8 +238,11 @@ const outcomeOfUndone = (error: unknown, name: string): CallOutcome =>
  */
 class Ended {
   readonly outcome: CallOutcome;
+  /** What the handler has thrown, if anything. */
+  readonly thrown: unknown;
 
-  constructor(outcome: CallOutcome) {
+  constructor(outcome: CallOutcome, thrown?: unknown) {
     this.outcome = outcome;
+    this.thrown = thrown;
   }
 }

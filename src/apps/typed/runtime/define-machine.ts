@@ -1,21 +1,28 @@
 /**
  * `defineMachine`, which validates the definition of a typed state machine and returns a factory for it. A running
  * machine patches and freezes JavaScript's built-ins. Merely defining a machine does not, so an application can safely
- * import its machine's module.
+ * import its machine's module. Nor does it load the code that runs machines, which an application's thread never needs.
  */
+
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { nearest } from '../../../base/options.ts';
+import { requireModule } from '../../../base/require-module.ts';
+import { checkNodeVersion } from '../../../base/supported-node.ts';
 import { CALL_NAME, isTakenLogName } from '../format/calls.ts';
 import type {
   CheckedDefinition,
   EventSchemas,
   Handler,
   Handlers,
+  IdempotencyOptions,
   Machine,
   MachineDefinition,
   SettingsSchema,
 } from '../format/definition.ts';
-import { TypedMachine } from './machine.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
+import { IDEMPOTENCY_RANGES } from '../keys/options.ts';
+import { loadedVersion } from './bundle.ts';
 import { markOrigin } from './origin.ts';
 
 const FIELDS = [
@@ -33,13 +40,17 @@ const FIELDS = [
 ];
 const DAY_MILLIS = 24 * 60 * 60 * 1000;
 const BOUNDS = {
-  idempotency: {
-    keepMillis: { min: 1, defaultValue: DAY_MILLIS, max: 2 ** 45 },
-    maxKeys: { min: 1, defaultValue: 1_000_000, max: 8_000_000 },
-  },
   rollback: {
     keepMillis: { min: 0, defaultValue: DAY_MILLIS, max: 2 ** 45 },
-    maxCalls: { min: 1, defaultValue: 100_000, max: 8_000_000 },
+    maxCalls: {
+      min: 1,
+      // A bundle is evaluated while its runtime version is the loaded one, so old bundles keep their default.
+      // They keep it under a newer runtime too, as if their source had named it.
+      get defaultValue() {
+        return loadedVersion() >= RUNTIME_WITH.longRollbacks ? 1_000_000 : 100_000;
+      },
+      max: 8_000_000,
+    },
   },
 };
 const MAX_VERSION = 2 ** 31;
@@ -68,8 +79,12 @@ export function defineMachine<
   definition: MachineDefinition<State, Commands, Queries, Timers, Events, Olds, Schema>,
 ): Machine<State, Commands, Queries, Events, NoInfer<Schema>> {
   const checked = check(definition) as CheckedDefinition<State, Commands, Queries, Events, Schema>;
-  const machine = Object.assign((settings: unknown) => new TypedMachine(checked, settings), { definition: checked });
-  return markOrigin(machine, defineMachine);
+  const factory = (settings: unknown) => {
+    checkNodeVersion();
+    const { TypedMachine } = requireModule<typeof import('./machine.ts')>(import.meta.url, './machine.js');
+    return new TypedMachine(checked, settings);
+  };
+  return markOrigin(Object.assign(factory, { definition: checked }), defineMachine);
 }
 
 function check(given: unknown): CheckedDefinition {
@@ -102,7 +117,7 @@ function check(given: unknown): CheckedDefinition {
     settings,
     state,
     migrations,
-    idempotency: boundsOf('idempotency', fields.idempotency),
+    idempotency: idempotencyOf(fields.idempotency, commands),
     rollback: boundsOf('rollback', fields.rollback),
     events,
     timers,
@@ -123,6 +138,22 @@ function eventsOf(given: unknown): EventSchemas {
       refuse(`the schema of events.${name} is async, but a state machine cannot wait; use a synchronous schema`);
   }
   return Object.freeze(Object.assign(Object.create(null), events));
+}
+
+function idempotencyOf(given: unknown, commands: Handlers): IdempotencyOptions {
+  const fields = fieldsOf(given ?? {}, '`idempotency`', [...Object.keys(IDEMPOTENCY_RANGES), 'commands']);
+  for (const [key, { min, max }] of Object.entries(IDEMPOTENCY_RANGES))
+    if (fields[key] != null) checkInteger(fields[key], `idempotency.${key}`, max, min);
+  const options: IdempotencyOptions = Object.fromEntries(Object.entries(fields).filter(([, value]) => value != null));
+  if ((options.windowMillis ?? 0) > (options.keepMillis ?? Infinity))
+    refuse('idempotency.keepMillis cannot be below idempotency.windowMillis, during which a key is never forgotten');
+  for (const [name, own] of Object.entries(fieldsOf(options.commands ?? {}, '`idempotency.commands`'))) {
+    const path = `idempotency.commands.${name}`;
+    if (!(name in commands)) refuse(`${path}: the machine has no such command${nearest(name, Object.keys(commands))}`);
+    const { windowMillis } = fieldsOf(own, path, ['windowMillis']);
+    checkInteger(windowMillis, `${path}.windowMillis`, IDEMPOTENCY_RANGES.windowMillis.max);
+  }
+  return options;
 }
 
 function boundsOf(section: keyof typeof BOUNDS, given: unknown = {}): object {

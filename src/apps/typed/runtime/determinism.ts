@@ -2,23 +2,28 @@
  * Installs the guards (see guards/scope.ts) that keep a typed state machine deterministic. They hide the host's clock,
  * randomness, time zone and locale from the user's code, and forbid timers, `fetch` and servers.
  *
- * The guards replace global functions once, and only in threads that run such a machine. While no code of the machine
- * is running, the replaced functions behave as usual.
+ * In a thread that runs such a machine, the guards replace global functions once. While no code of the machine is
+ * running, the replaced functions behave as usual. In the thread of a test, they are installed for one call at a time.
  */
+
 import Module from 'node:module';
 import net from 'node:net';
 import timers from 'node:timers';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { freezeBuiltIns, isChangeOfFrozen } from '../guards/built-ins.ts';
 import { guardClock, guardRandomness, resetLoadingEntry } from '../guards/clock.ts';
+import { shieldConsole } from '../guards/console.ts';
 import { disguiseDrafts } from '../guards/drafts.ts';
 import { isCausedByUser, MAX_FRAMES, placeOf } from '../guards/frames.ts';
 import { guardLocale } from '../guards/locale.ts';
+import { guardOutput } from '../guards/output.ts';
+import { temporarily } from '../guards/patches.ts';
 import { currentScope, forbid, LOADING, refuse, replace, withinLoading } from '../guards/scope.ts';
 import { removePolyfill } from '../guards/temporal.ts';
 import { guardTimeZone } from '../guards/time-zone.ts';
 
 export { isChangeOfFrozen } from '../guards/built-ins.ts';
-export { withoutClockOrRandomness } from '../guards/clock.ts';
+export { hostNanos, withoutClockOrRandomness } from '../guards/clock.ts';
 export { placeOf } from '../guards/frames.ts';
 export { refusalCount, refusalSince, within } from '../guards/scope.ts';
 
@@ -28,8 +33,13 @@ let lastBundle: string | null = null;
 /**
  * Runs `load`, which evaluates a machine's bundle, under the guards. This freezes the thread's built-in objects
  * permanently, so call it only in a thread that is dedicated to state machines.
+ * @param runtime - The version of the typed runtime that the bundle was made for.
  */
-export async function whileLoading<Result>(bundle: string, load: () => Promise<Result>): Promise<Result> {
+export async function whileLoading<Result>(
+  bundle: string,
+  load: () => Promise<Result>,
+  runtime: number,
+): Promise<Result> {
   installDeterminismGuards();
   Error.stackTraceLimit = MAX_FRAMES;
   // A bundle may install a `Temporal` polyfill, which a different bundle must not inherit. Keep the polyfill if the
@@ -39,12 +49,37 @@ export async function whileLoading<Result>(bundle: string, load: () => Promise<R
   // Freeze before any module loads, so that code sees the same globals in a fresh worker as after a deploy.
   freezeBuiltIns();
   resetLoadingEntry();
+  guardForRuntime(runtime);
   try {
     return await withinLoading(load);
   } catch (error) {
     if (isChangeOfFrozen(error))
       error.message += ` (${placeOf(error)}); built-in objects are frozen in a state machine, so a polyfill cannot install itself; import its exports instead`;
     throw error;
+  } finally {
+    guardForRuntime(runtime);
+  }
+}
+
+/** Sets up the guards that depend on the version of the typed runtime. */
+export function guardForRuntime(runtime: number): void {
+  shieldConsole(runtime >= RUNTIME_WITH.shieldedConsole);
+}
+
+/**
+ * Installs the guards, runs `work`, and removes the guards again. It freezes nothing, because freezing cannot be
+ * undone. Afterwards the caller must call `syncBuiltinESMExports`, or named imports keep the replaced functions.
+ */
+export function withTemporaryGuards<Result>(work: () => Result): Result {
+  const wasInstalled = isInstalled;
+  try {
+    return temporarily(() => {
+      installDeterminismGuards();
+      shieldConsole(true);
+      return work();
+    });
+  } finally {
+    isInstalled = wasInstalled;
   }
 }
 
@@ -57,6 +92,7 @@ export function installDeterminismGuards(): void {
   guardRandomness();
   guardDeferring();
   guardListening();
+  guardOutput();
   disguiseDrafts();
   // Make named imports from Node's modules see the replaced functions. The call goes through the default export because
   // Deno 2.8 does not export this function by name, and a named import would keep the client from loading there.

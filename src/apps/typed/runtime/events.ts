@@ -11,6 +11,7 @@ import { isJson } from '../../logs/format/json.ts';
 import { NAME } from '../../logs/format/operations.ts';
 import type { LogTable } from '../../logs/state/table.ts';
 import type { EventSchemas } from '../format/definition.ts';
+import type { TraceContexts } from '../telemetry/trace-contexts.ts';
 import { chained } from '../values/hash.ts';
 import { jsonOf } from '../values/json.ts';
 import { simpleJsonOf } from '../values/simple-json.ts';
@@ -34,6 +35,7 @@ export class Events {
    */
   checksum = 0;
   readonly #table: LogTable;
+  readonly #traces: TraceContexts;
   readonly #schemas: EventSchemas | null;
   /**
    * The error message if the machine declares a log that is already used for something else; otherwise null. This field
@@ -44,7 +46,8 @@ export class Events {
   #bytes = 0;
   #count = 0;
 
-  constructor(table: LogTable, schemas: EventSchemas | null) {
+  constructor(table: LogTable, schemas: EventSchemas | null, traces: TraceContexts) {
+    this.#traces = traces;
     this.#table = table;
     this.#schemas = schemas;
     this.declare();
@@ -110,6 +113,7 @@ export class Events {
     if (this.#count === 0) return;
     this.#pending.forEach(({ records, isJson }, log) => {
       this.#table.emit(log, records, isJson, entry);
+      this.#traces.emitted(log, records.length);
       for (const record of records) this.checksum = chained(this.checksum, record);
     });
     this.discard();

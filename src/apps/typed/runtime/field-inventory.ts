@@ -5,6 +5,7 @@
  */
 import { types } from 'node:util';
 import { type ContainerKind, stepTo } from '../values/kinds.ts';
+import { type Progressed, perValue } from '../values/progress.ts';
 
 /** If an object has more keys than this, its keys are taken to be data, such as ids, and not field names. */
 const MAX_FIELDS = 100;
@@ -25,10 +26,12 @@ export class FieldInventory {
   /** The field names that are `undefined` somewhere, each with the first such path. */
   readonly #empty = new Map<string, string>();
   readonly #root: string;
+  readonly #visited: () => void;
   readonly #steps: (readonly [ContainerKind, unknown])[] = [];
 
   /** `value` must be plain data without drafts. `root` is the first part of the paths in messages. */
-  constructor(value: unknown, root = 'state') {
+  constructor(value: unknown, root = 'state', progressed?: Progressed) {
+    this.#visited = perValue(progressed);
     this.#root = root;
     this.#visit(value, '');
   }
@@ -77,6 +80,7 @@ export class FieldInventory {
   }
 
   #visit(value: unknown, name: string): void {
+    this.#visited();
     this.#count(value, name);
     if (Number.isNaN(value)) this.invalid ??= `${this.#path} is NaN`;
     if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;

@@ -1,189 +1,144 @@
 /**
- * The idempotency keys that a typed state machine remembers, each with the outcome of its first call. A key is never
- * forgotten early: when the table is full, calls with new keys are refused.
+ * Makes a call with an idempotency key take effect once. The keys are stored in ../keys/table.ts, which says when a key
+ * is forgotten and when a new key is refused.
  *
- * Each key is stored as one record in a `Tail`, the class in which a named log holds its newest records. A `Tail` packs
- * its records into a few large buffers, so the garbage collector has little to do.
- *
- * The timestamp in a record's header is the time at which the key expires. It is not the creation time, so that
- * deploying code with a shorter `keepMillis` does not shorten the life of existing keys. The header is followed by:
- *
- *   the key:             `u16 length` and UTF-8
- *   the command's name:  `u8 length` and ASCII
- *   the input:           `u8 length` and bytes, or for a long input `u8 HASHED` and its fingerprint
- *   the outcome:         `u8 status`, and its value up to the end of the record
+ * Version 4 of the typed runtime stores its keys in another table (../keys/version-4.ts). Its keys cannot be converted
+ * when version 5 takes over, because the new table needs hashes that the old table lacks. So a key is looked up in both
+ * tables. Under version 5, the old table only shrinks, as its keys expire, and does not count towards any limit.
  */
-import { hash } from 'node:crypto';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../logs/format/records.ts';
-import { Tail } from '../../logs/state/tiers/tail.ts';
-import { CALL_NAME, type Call, type CallOutcome } from '../format/calls.ts';
-import type { IdempotencyOptions } from '../format/definition.ts';
-import { hashOfKey } from '../values/hash.ts';
-import { decodeValue, encodeValue } from '../values/index.ts';
-import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
+import type { Bound } from '../../../base/alarms/bounds.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
+import { joinFrozen } from '../../../node/machine/freezing/pieces.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
+import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
+import type { CheckedDefinition } from '../format/definition.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
+import { boundsOf, noRoom } from '../keys/bounds.ts';
+import { fingerprintOf, idOf } from '../keys/hashes.ts';
+import { type Lifetime, lifetimeOf, limitsOf, version4OptionsOf } from '../keys/options.ts';
+import { beginsKeyTable, KeyTable } from '../keys/table.ts';
+import { Version4Keys } from '../keys/version-4.ts';
+import { decodeValue } from '../values/index.ts';
+import { outcomeOf } from './outcomes.ts';
+
+/** How many keys may leave their window, and how many may expire, during one call and during one `expire` command. */
+const AGED_BY_CALL = 256;
+const AGED_BY_EXPIRE = 16_384;
 /**
- * A call's input is remembered in order to detect a key that is reused with different input. Inputs are compared by a
- * hash, their "fingerprint". For an input above this size, only the fingerprint is stored. A smaller input is stored
- * whole, because copying is far cheaper than hashing, and is hashed only in the rare case that its key is used again.
+ * Keyed calls age the table. When none come, the leader proposes `expire` commands, so that gauges fall, alarms end and
+ * memory is freed. It does so at these intervals: often while more than BUSY_SHARE of a limit is used, otherwise seldom.
  */
-const MAX_KEPT_INPUT_BYTES = 160;
-/** Stored in place of the input's length to say that a fingerprint follows. It is above MAX_KEPT_INPUT_BYTES. */
-const HASHED = 255;
-const FINGERPRINT_BYTES = 16;
-const OUTCOME_BYTES_PER_KEY = 256;
-/**
- * The stored outcomes together may take `maxKeys * OUTCOME_BYTES_PER_KEY` bytes or MIN_OUTCOME_BYTES, whichever is
- * more. The minimum leaves space for large outcomes even if `maxKeys` is small.
- */
-const MIN_OUTCOME_BYTES = 16 * 1024 * 1024;
-/** Limits how many expired keys one call removes, so that the first call after a long pause is not slow. */
-const MAX_FORGOTTEN_AT_ONCE = 256;
-const ALL = Number.POSITIVE_INFINITY;
+const EXPIRE_MILLIS = { busy: 1000, quiet: 60_000 };
+const BUSY_SHARE = 1 / 100;
 
-/**
- * Hashes an input. The order of properties is ignored, because two processes may build the same input with its
- * properties in different orders.
- */
-const fingerprintOf = (input: Uint8Array): Buffer =>
-  hash('sha256', normalized(input), 'buffer').subarray(0, FINGERPRINT_BYTES);
-
-function normalized(input: Uint8Array): Uint8Array {
-  try {
-    return encodeValue(sorted(decodeValue(input)));
-  } catch {
-    return input; // The input is malformed. The call itself will report that error when it decodes the input.
-  }
-}
-
-function sorted(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(sorted);
-  if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [key, sorted(item)]));
-  if (typeof value !== 'object' || value === null || ![Object.prototype, null].includes(Object.getPrototypeOf(value)))
-    return value;
-  const entries = Object.entries(value).filter(([, item]) => item !== undefined);
-  return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, item]) => [key, sorted(item)]));
-}
+const KEY_REUSED = outcomeOf(
+  OUTCOME.keyReused,
+  'this idempotency key was used with another command or input; take a new key',
+);
+const VERSION_4_FULL = outcomeOf(
+  OUTCOME.overloaded,
+  'no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys',
+);
 
 export class IdempotencyKeys {
-  readonly #options: Required<IdempotencyOptions>;
-  readonly #records = new Tail();
-  /** For each key, the index of its record in `#records`. */
-  readonly #byKey = new Map<string, number>();
-  #outcomeBytes = 0;
-  /** The sum of the hashes of all keys, for `digest`. */
-  #sum = 0;
+  readonly #table: KeyTable;
+  readonly #version4: Version4Keys;
+  readonly #isVersion4: boolean;
+  /** The lifetime of new keys, by the name of the command. */
+  readonly #lifetimes: ReadonlyMap<string, Lifetime>;
 
-  constructor(options: Required<IdempotencyOptions>) {
-    this.#options = options;
+  constructor({ idempotency, commands }: CheckedDefinition, runtime: number) {
+    this.#table = new KeyTable(limitsOf(idempotency));
+    this.#version4 = new Version4Keys(version4OptionsOf(idempotency));
+    this.#isVersion4 = runtime < RUNTIME_WITH.keyWindows;
+    this.#lifetimes = new Map(Object.keys(commands).map((name) => [name, lifetimeOf(idempotency, name)]));
   }
 
-  get isFull(): boolean {
-    const { maxKeys } = this.#options;
-    const maxBytes = Math.max(MIN_OUTCOME_BYTES, maxKeys * OUTCOME_BYTES_PER_KEY);
-    return this.#byKey.size >= maxKeys || this.#outcomeBytes >= maxBytes;
-  }
-
-  digest(): string {
-    return `${this.#byKey.size} ${this.#sum}`;
+  /** When the leader should propose the command `expire`, on the log's clock; null if there is no need. */
+  get nextMillis(): number | null {
+    if (this.#table.isEmpty) return null;
+    const { guaranteed, limits, dueMillis } = this.#table;
+    const isBusy = guaranteed.keys > BUSY_SHARE * limits.maxKeys || guaranteed.bytes > BUSY_SHARE * limits.maxBytes;
+    const interval = isBusy ? EXPIRE_MILLIS.busy : EXPIRE_MILLIS.quiet;
+    // The time is at least one interval after the work is due, so that under load a keyed call always comes first.
+    return (Math.ceil(dueMillis / interval) + 1) * interval;
   }
 
   /**
-   * Returns the outcome of the first call with this key. Returns 'other' if that call had a different command name or
-   * input, and null if the key is unknown.
+   * Returns the outcome of a keyed call that must not run: the outcome of the key's first call, an error because that
+   * was another call, or an error because a new key finds no room. Returns null if the call must run.
+   * @param id - The result of `idOfCall`.
    */
-  recall({ name, key, input }: Call): CallOutcome | 'other' | null {
-    const index = this.#byKey.get(key);
-    if (index === undefined) return null;
-    const [bytes] = this.#records.read(index, 1, ALL);
-    const first = readRecord(bytes!, 0);
-    const kept = bytes!.subarray(first.inputAt, first.statusAt);
-    const isSame = first.name === name && fingerprintOf(input).equals(first.isHashed ? kept : fingerprintOf(kept));
-    return isSame
-      ? { status: bytes![first.statusAt]!, value: new Uint8Array(bytes!.subarray(first.statusAt + 1)) }
-      : 'other';
+  recall(call: Call, id: string, nowMillis: number): CallOutcome | null {
+    const table = this.#table;
+    const scope = scopeOf(call);
+    this.#version4.forgetExpired(nowMillis);
+    const inherited = scope === '' ? this.#version4.recall(call) : null;
+    if (inherited !== null) return inherited === 'other' ? KEY_REUSED : inherited;
+    if (this.#isVersion4) return this.#version4.isFull ? VERSION_4_FULL : null;
+    table.age(nowMillis, AGED_BY_CALL);
+    const address = table.find(id);
+    if (address !== null)
+      return (isWellFormed(call.input) && table.outcomeAt(address, fingerprintOf(call))) || KEY_REUSED;
+    // After a pause, keys that are past their window may still count as guaranteed. They must not cause a refusal.
+    for (let limit = table.limitReachedBy(scope); limit !== null; limit = table.limitReachedBy(scope))
+      if (!table.age(nowMillis, AGED_BY_CALL)) return noRoom(table, scope, limit, nowMillis);
+    return null;
   }
 
-  remember({ name, key, input }: Call, { status, value }: CallOutcome, nowMillis: number): void {
-    const isHashed = input.length > MAX_KEPT_INPUT_BYTES;
-    const kept = isHashed ? fingerprintOf(input) : input;
-    const keyBytes = utf8Length(key);
-    const length = 2 + keyBytes + 1 + name.length + 1 + kept.length + 1 + value.length;
-    this.#byKey.set(key, this.#records.nextIndex);
-    this.#count(key, value.length, 1);
-    const { bytes, end } = this.#records.appendBlank(length, nowMillis + this.#options.keepMillis);
-    let at = writeUtf8(key, bytes, bytes.writeUInt16LE(keyBytes, end - length));
-    bytes[at] = name.length;
-    at = writeUtf8(name, bytes, at + 1);
-    bytes[at] = isHashed ? HASHED : kept.length;
-    at = copyBytes(kept, bytes, at + 1);
-    bytes[at] = status;
-    copyBytes(value, bytes, at + 1);
-  }
-
-  forgetExpired(nowMillis: number): void {
-    const records = this.#records;
-    if (records.oldestMillis >= nowMillis) return;
-    let next = records.firstIndex;
-    for (const { key, valueBytes, untilMillis } of this.#oldest(MAX_FORGOTTEN_AT_ONCE)) {
-      if (untilMillis >= nowMillis) break;
-      this.#byKey.delete(key);
-      this.#count(key, valueBytes, -1);
-      next++;
+  /**
+   * Stores the key of a call that has just run, if the outcome is a result or a refusal. After any other outcome, the
+   * client may retry with the same key, for example after a bug in the handler has been fixed.
+   */
+  remember(call: Call, id: string, outcome: CallOutcome, nowMillis: number): void {
+    if (outcome.status !== OUTCOME.returned && outcome.status !== OUTCOME.refused) return;
+    if (this.#isVersion4) this.#version4.remember(call, outcome, nowMillis);
+    else {
+      const lifetime = this.#lifetimes.get(call.name) as Lifetime;
+      const key = { scope: scopeOf(call), command: call.name, lifetime, id, fingerprint: fingerprintOf(call) };
+      this.#table.add(key, outcome, nowMillis);
     }
-    records.truncatePrefix(next - 1);
   }
 
-  /** Yields one piece with the number of buffers, and then the buffers of records, oldest first. */
-  *snapshot(): Generator<Uint8Array, void> {
-    const writer = new ByteWriter(4);
-    writer.u32(this.#records.chunkCount);
-    yield writer.written();
-    yield* this.#records.snapshot();
+  /** Applies the command `expire`. */
+  expire(nowMillis: number): void {
+    this.#table.age(nowMillis, AGED_BY_EXPIRE);
+  }
+
+  measureBounds(): Bound[] {
+    return this.#isVersion4 ? this.#version4.measureBounds() : boundsOf(this.#table);
+  }
+
+  digest(): string {
+    return this.#table.isEmpty ? this.#version4.digest() : `${this.#version4.digest()} ${this.#table.digest()}`;
+  }
+
+  /** An empty table is left out, so the snapshots of version 4 have the format that they always had. */
+  freeze(): FrozenState {
+    return this.#table.isEmpty ? this.#version4.freeze() : joinFrozen([this.#table.freeze(), this.#version4.freeze()]);
   }
 
   restore(next: () => Uint8Array): void {
-    function* pieces(): Generator<Uint8Array> {
-      for (let left = new ByteReader(next()).u32(); left > 0; left--) yield next();
-    }
-    let index = 1;
-    this.#records.restore(index, pieces());
-    for (const { key, valueBytes } of this.#oldest(ALL)) {
-      this.#byKey.set(key, index++);
-      this.#count(key, valueBytes, 1);
-    }
-  }
-
-  *#oldest(limit: number): Generator<ReturnType<typeof readRecord>> {
-    for (const bytes of this.#records.read(this.#records.firstIndex, limit, ALL))
-      for (let at = 0; at < bytes.length; at = recordAfter(bytes, at)) yield readRecord(bytes, at);
-  }
-
-  #count(key: string, valueBytes: number, sign: 1 | -1): void {
-    this.#outcomeBytes += sign * valueBytes;
-    this.#sum = (this.#sum + Math.imul(sign, hashOfKey(key))) | 0;
+    const first = next();
+    const hasTable = beginsKeyTable(first);
+    if (hasTable) this.#table.restore(first, next);
+    this.#version4.restore(hasTable ? next() : first, next);
   }
 }
 
-function readRecord(bytes: Uint8Array, offset: number) {
-  const end = recordAfter(bytes, offset);
-  const reader = new ByteReader(bytes, offset + RECORD_HEADER_BYTES, end);
-  const keyBytes = reader.u16();
-  const key = utf8At(bytes, reader.skip(keyBytes), keyBytes);
-  const name = reader.ascii(CALL_NAME);
-  const inputBytes = reader.u8();
-  const isHashed = inputBytes === HASHED;
-  const inputAt = reader.skip(isHashed ? FINGERPRINT_BYTES : inputBytes);
-  const statusAt = reader.skip(1);
-  return {
-    key,
-    name,
-    isHashed,
-    inputAt,
-    statusAt,
-    valueBytes: end - reader.offset,
-    untilMillis: recordTime(bytes, offset),
-  };
+const scopeOf = ({ annotations }: Call): string => annotations?.scope ?? '';
+
+/** Returns the hash that stands for the key of a call, together with the key's scope. */
+export const idOfCall = (call: Call): string => idOf(scopeOf(call), call.key);
+
+/** A call that has run had a well-formed input. A repeat has not run, so its input may be any bytes. */
+function isWellFormed(input: Uint8Array): boolean {
+  try {
+    decodeValue(input);
+    return true;
+  } catch (error) {
+    rethrowFailedAllocation(error);
+    return false;
+  }
 }

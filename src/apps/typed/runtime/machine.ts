@@ -11,28 +11,41 @@
  * The other files of this folder:
  * - parts.ts holds all replicated state, and writes and restores snapshots.
  * - commands.ts and queries.ts run handlers, with the help of outcomes.ts, events.ts and keys.ts (idempotency keys).
+ * - code-history.ts and dropped-fields.ts keep a call from running under rules that would misunderstand it.
  * - migrations.ts and roll-back-state.ts convert the state when code with another `version` takes over.
  * - probes.ts, definition-summary.ts and field-inventory.ts check new code in the dry run of a deploy.
  * - define-machine.ts, settings.ts, origin.ts, bundle.ts and determinism.ts define, configure and load a machine.
  *
  * Nearby folders:
  * - ../values stores the user's state, and ../timers stores the timers.
+ * - ../keys stores the idempotency keys.
+ * - ../deliveries brings the events of other machines as commands.
  * - ../rollback keeps the states from before migrations.
  * - ../guards keeps the user's code deterministic, for example by hiding the host's clock and time zone.
  * - ../server has the services that run in the worker's main thread.
  * - ../client has the client.
+ * - ../telemetry records log lines, metrics and trace contexts.
  * - ../format has the encodings that all these folders share.
  */
 
+import type { Bound } from '../../../base/alarms/bounds.ts';
 import type { MachineSettings } from '../../../base/machine-settings.ts';
 import type { RestoreMark } from '../../../core/types.ts';
-import type { BuiltInStateMachine } from '../../../node/machine/built-in-contract.ts';
+import type { BuiltInEntryContext, BuiltInStateMachine } from '../../../node/machine/built-in-contract.ts';
 import type { CodeChange, EntryContext } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
+import { DELIVERIES_LOG } from '../../logs/format/names.ts';
+import { QUERY } from '../../logs/format/queries.ts';
+import { decodeTracesQuery, TRACES } from '../../logs/format/traces.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
+import { deliver, passSkippedEntry, skipDelivery } from '../deliveries/apply.ts';
+import { DELIVER, SKIP_DELIVERY } from '../deliveries/format.ts';
 import { CallCounts } from '../format/call-counts.ts';
 import {
+  type Call,
   type CallOutcome,
   decodeCalls,
   encodeOutcomes,
@@ -45,14 +58,19 @@ import {
 import type { CheckedDefinition } from '../format/definition.ts';
 import type { Probe } from '../format/probes.ts';
 import type { ApprovedPlan } from '../format/rollback.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
 import type { StateRequest } from '../format/state.ts';
+import type { LogLine } from '../format/telemetry.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';
+import { measureTypedBounds } from './bounds.ts';
+import { loadedVersion } from './bundle.ts';
+import { OTHER_CODE } from './code-history.ts';
 import { Commands } from './commands.ts';
 import { checkDefinitionSummary, type DefinitionSummary, summarizeDefinition } from './definition-summary.ts';
-import { installDeterminismGuards, within, withoutClockOrRandomness } from './determinism.ts';
+import { guardForRuntime, installDeterminismGuards, within, withoutClockOrRandomness } from './determinism.ts';
 import { outcomeOf } from './outcomes.ts';
-import { Parts } from './parts.ts';
+import { openSnapshot, Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
 import { answerQuery, checkTimers, describe } from './queries.ts';
 import { checkApprovedPlan, checkNothingUndone, describeKept } from './roll-back-state.ts';
@@ -67,14 +85,16 @@ const SETTINGS = {
 
 export class TypedMachine implements BuiltInStateMachine {
   readonly name: string;
-  readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback'];
+  readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback', 'expiry', 'telemetry'];
   readonly #definition: ConfiguredDefinition;
-  readonly #parts: Parts;
-  readonly #commands: Commands;
   readonly #counts: CallCounts;
-  readonly #logs: BuiltInStateMachine;
+  #parts!: Parts;
+  #commands!: Commands;
+  #logs!: BuiltInStateMachine;
   /** Whether the state may have changed since the last call of `report`. This is not replicated. */
   #hasApplied = false;
+  /** Whether the state was restored since the last call of `report`. The named logs themselves do not report that. */
+  #wasRestored = false;
 
   constructor(checked: CheckedDefinition, given: unknown) {
     installDeterminismGuards();
@@ -86,33 +106,49 @@ export class TypedMachine implements BuiltInStateMachine {
     const definition = configured(checked, settings);
     this.name = definition.name;
     this.#definition = definition;
-    this.#parts = new Parts(definition);
-    this.#commands = new Commands(definition, this.#parts);
     this.#counts = new CallCounts(definition);
-    this.#logs = namedLogsOf(this.#parts.logs);
+    this.#begin(loadedVersion());
   }
 
-  apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined {
+  /**
+   * Passes every line of `context.log` to `listener`, when its entry has been applied. Without a listener, only the
+   * worker that has appended an entry gets its lines. This is for tests that run the machine without a worker.
+   */
+  collectLogLines(listener: (line: LogLine) => void): void {
+    this.#parts.recorder.onLine = listener;
+  }
+
+  apply(command: Uint8Array, context: BuiltInEntryContext): Uint8Array | undefined {
     const kind = command[0] ?? 0;
     if (kind < FIRST_TYPED_KIND) return runInNamedLogs('command', () => this.#logs.apply(command, context));
-    if (kind === TYPED_COMMAND.expire)
+    if (kind === TYPED_COMMAND.expire) {
+      this.#parts.keys.expire(context.timestampMillis);
       return void this.#parts.kept.expire(context.timestampMillis, this.#parts.logs.isHeld);
+    }
     if (kind === TYPED_COMMAND.retryTimers || kind === TYPED_COMMAND.dropTimers) {
       const dueMillis = kind === TYPED_COMMAND.retryTimers ? context.timestampMillis : null;
       return RESOLVED.encode(this.#parts.timers.resolve(NUMBERS.decode(command.subarray(1)), dueMillis));
     }
-    if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire)
+    const mayReceive = this.#parts.runtime >= RUNTIME_WITH.deliveries;
+    if (kind === TYPED_COMMAND.skipDelivery && mayReceive)
+      return skipDelivery(this.#parts.logs, SKIP_DELIVERY.decode(command), context);
+    const delivery = kind === TYPED_COMMAND.deliver && mayReceive ? DELIVER.decode(command) : null;
+    if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire && delivery === null)
       throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
-    const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
+    const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command, this.#parts.runtime) : null;
     this.#hasApplied = true;
-    const entry = new Entry(context.index, context.term, context.timestampMillis);
-    return within(entry, () => {
+    const { recorder } = this.#parts;
+    const isReported = context.isReported === true || recorder.onLine !== null;
+    const entry = new Entry(context.index, context.term, context.timestampMillis, undefined, isReported);
+    recorder.beginEntry(entry.index, entry.timestampMillis, isReported);
+    const result = within(entry, () => {
       if (!this.#parts.logs.isHeld) this.#commands.fireDue(entry);
+      if (delivery !== null) return deliver(this.#parts.logs, delivery, entry, (call) => this.#call([call], entry)[0]!);
       if (calls === null) return this.#parts.timers.fired(entry.timestampMillis);
-      const outcomes = this.#commands.call(calls, entry);
-      this.#counts.add(calls, outcomes);
-      return encodeOutcomes(outcomes);
+      return encodeOutcomes(this.#call(calls, entry));
     });
+    recorder.endEntry();
+    return result;
   }
 
   /**
@@ -131,12 +167,20 @@ export class TypedMachine implements BuiltInStateMachine {
     this.#parts.logs.clusterRestored(mark, entry);
   }
 
-  skipped(entry: EntryContext): void {
+  codeLogged(hash: string): void {
+    this.#parts.codes.add(hash);
+  }
+
+  skipped(entry: EntryContext, command?: Uint8Array): void {
     this.#hasApplied = true;
     if (!this.#parts.logs.isHeld) this.#parts.timers.skipped(entry.timestampMillis);
+    if (command?.[0] === TYPED_COMMAND.deliver && this.#parts.runtime >= RUNTIME_WITH.deliveries)
+      passSkippedEntry(this.#parts.logs, command, entry);
   }
 
   read(query: Uint8Array): Uint8Array {
+    if (query[0] === QUERY.traces)
+      return TRACES.encode(decodeTracesQuery(query).map((record) => this.#parts.traces.traceparentOf(record)));
     if ((query[0] ?? 0) < FIRST_TYPED_KIND) return runInNamedLogs('query', () => this.#logs.read(query));
     if (query[0] === TYPED_QUERY.failedTimers) return this.#parts.timers.failedPage(FAILED_QUERY.decode(query));
     return encodeOutcomes(within('a query', () => this.#answer(query)));
@@ -146,13 +190,20 @@ export class TypedMachine implements BuiltInStateMachine {
     return this.#parts.snapshot();
   }
 
+  freeze(): FrozenState | null {
+    return this.#parts.freeze();
+  }
+
   restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
-    this.#parts.restore(pieces, change);
-    this.#hasApplied = true;
+    const snapshot = openSnapshot(pieces);
+    if (snapshot.runtime > this.#parts.runtime) this.#raiseRuntime(snapshot.runtime);
+    this.#parts.restore(snapshot, change);
+    this.#wasRestored = true;
   }
 
   comparable(result: Uint8Array, command: Uint8Array): Uint8Array {
-    return command[0] === TYPED_COMMAND.calls ? withoutMessages(result) : result;
+    const hasOutcomes = command[0] === TYPED_COMMAND.calls || command[0] === TYPED_COMMAND.deliver;
+    return hasOutcomes ? withoutMessages(result) : result;
   }
 
   digest(): string {
@@ -160,24 +211,68 @@ export class TypedMachine implements BuiltInStateMachine {
   }
 
   report(): Record<string, unknown> {
-    const { logs, timers } = this.#parts;
-    const changed = logs.takeChanged() ?? (this.#hasApplied ? '' : null);
+    const { kept, keys, logs, timers } = this.#parts;
+    // Calls that emit no event are no news for the named logs, whose service then has nothing to do.
+    const changed = logs.takeChanged() ?? (this.#wasRestored ? '' : null);
+    const hasChanged = this.#hasApplied || changed !== null;
     this.#hasApplied = false;
+    this.#wasRestored = false;
     const stats = logs.isHeld ? { ...timers.stats, nextMillis: null } : timers.stats;
     return {
       commands: this.#counts.report,
+      deliveries: logs.at(DELIVERIES_LOG).cursors.size > 0,
+      expiry: earlierOf(keys.nextMillis, kept.nextExpiryMillis(logs.isHeld)),
       logs: logs.reportOf(changed),
-      queries: changed !== null,
-      rollback: this.#parts.kept.stats(logs.isHeld),
+      queries: hasChanged,
+      rollback: kept.isEmpty ? null : kept.kept,
+      telemetry: this.#parts.recorder.takeReport(),
       timers: timers.mustWait ? { ...stats, mustWait: true } : stats,
     };
+  }
+
+  measureBounds(nowMillis: number): readonly Bound[] {
+    const { keys, logs } = this.#parts;
+    return [...keys.measureBounds(), ...measureTypedBounds(this.#parts), ...logs.measureBounds(nowMillis)];
+  }
+
+  deferredHeapBytes(): number {
+    return this.#parts.store.deferredHeapBytes();
+  }
+
+  /** Returns a copy of the user's state, for tests. */
+  copyState(): unknown {
+    return this.#parts.store.copy();
+  }
+
+  #call(calls: readonly Call[], entry: Entry): CallOutcome[] {
+    const outcomes = this.#commands.call(calls, entry);
+    this.#counts.add(calls, outcomes);
+    this.#parts.recorder.countCalls(calls, outcomes);
+    return outcomes;
+  }
+
+  /** Creates the initial state for a version of the runtime. */
+  #begin(runtime: number): void {
+    this.#parts = new Parts(this.#definition, runtime);
+    this.#commands = new Commands(this.#definition, this.#parts);
+    this.#logs = namedLogsOf(this.#parts.logs);
+  }
+
+  /** Begins again with a newer runtime than the bundle names (see bundle.ts). Nothing has been applied yet. */
+  #raiseRuntime(runtime: number): void {
+    const { codes, recorder } = this.#parts;
+    guardForRuntime(runtime);
+    this.#begin(runtime);
+    for (const id of codes.ids) this.#parts.codes.add(id);
+    this.#parts.recorder.onLine = recorder.onLine;
   }
 
   #answer(query: Uint8Array): CallOutcome[] {
     switch (query[0]) {
       case TYPED_QUERY.query: {
-        const [call, ...others] = decodeCalls(query);
+        const [call, ...others] = decodeCalls(query, this.#parts.runtime);
         if (call === undefined || others.length > 0) throw new Error('a query must contain exactly one call');
+        if (!this.#parts.codes.admits(call)) return [OTHER_CODE];
         return [answerQuery(this.#definition, this.#parts, call)];
       }
       case TYPED_QUERY.rollback:
@@ -205,12 +300,15 @@ export class TypedMachine implements BuiltInStateMachine {
       case TYPED_QUERY.state:
         return [statePage(this.#definition, this.#parts, decodeValue(query.subarray(1)) as StateRequest)];
       case TYPED_QUERY.describe:
-        return [describe(this.#definition)];
+        return [describe(this.#definition, this.#parts)];
       default:
         throw new Error(`a typed state machine has no query of kind ${query[0]}; ${REMEDY}`);
     }
   }
 }
+
+const earlierOf = (one: number | null, other: number | null): number | null =>
+  one === null || other === null ? (one ?? other) : Math.min(one, other);
 
 /**
  * Runs a command or query of the named logs, and rewords any error to say how to call a typed state machine. The named
@@ -220,6 +318,7 @@ function runInNamedLogs<Result>(what: string, run: () => Result): Result {
   try {
     return run();
   } catch (error) {
+    rethrowFailedAllocation(error);
     throw new Error(`this is no ${what} of a typed state machine (${textOf(error)}); ${REMEDY}`);
   }
 }

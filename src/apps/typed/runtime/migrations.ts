@@ -2,7 +2,13 @@
  * Converts a state that earlier code has written into the shape that the current code expects: it runs the migrations
  * that have not run yet, and adds new top-level fields. It also looks for signs of a mistake in a migration, such as a
  * misspelt field. The dry run of a deploy refuses code that shows such a sign.
+ *
+ * Converting a large state takes longer than the time limit of one call. Our own passes over the state report their
+ * progress (../values/progress.ts). The user's function works on ordinary objects, so its progress cannot be seen. Its
+ * time limit grows with the size of its input instead, which still ends an endless loop.
  */
+import type { CodeChange } from '../../../node/machine/contract.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import { Store } from '../values/index.ts';
 import { type ContainerKind, kindOf, sizeOf } from '../values/kinds.ts';
 import { withoutClockOrRandomness } from './determinism.ts';
@@ -12,6 +18,10 @@ import type { ConfiguredDefinition } from './settings.ts';
 
 type Fields = Record<string, unknown>;
 type Migration = (old: never) => object;
+type Progressed = CodeChange['progressed'];
+
+/** A migration gets one more time limit for each this many pieces of its input, which are about 8 MiB when encoded. */
+const PIECES_PER_TIME_LIMIT = 32;
 
 const CONTAINERS: Readonly<Record<string, string>> = {
   object: 'an object',
@@ -52,13 +62,20 @@ export const fieldsOf = (store: Store): string[] =>
  * Runs the migrations that have not run yet, and gives new top-level fields their defaults. `declared` lists the fields
  * of the current code's `state()`. Throws if a needed migration is not defined, or fails.
  */
-export function adopt(old: Inherited, definition: ConfiguredDefinition, declared: readonly string[]): Adopted {
+export function adopt(
+  old: Inherited,
+  definition: ConfiguredDefinition,
+  declared: readonly string[],
+  progressed?: Progressed,
+): Adopted {
   const known = new Set(old.fields);
   const added = declared.filter((field) => !known.has(field));
   const isMigrated = old.version !== definition.version;
   if (!isMigrated && added.length === 0) return { store: old.store, misfit: null };
   const defaults = initialStore(definition).copy() as Fields;
-  const { store, misfit } = isMigrated ? migrate(old, definition, defaults) : { store: old.store, misfit: null };
+  const { store, misfit } = isMigrated
+    ? migrate(old, definition, defaults, progressed)
+    : { store: old.store, misfit: null };
   const missing = added.filter((field) => !has(store, field));
   const needed = missing.filter((field) => defaults[field] !== undefined);
   store.transact((state) => {
@@ -76,34 +93,52 @@ export function adopt(old: Inherited, definition: ConfiguredDefinition, declared
 
 const has = (store: Store, field: string): boolean => store.view((state) => Object.hasOwn(state as object, field));
 
-function migrate(old: Inherited, { version, migrations, context }: ConfiguredDefinition, defaults: Fields): Adopted {
+function migrate(
+  old: Inherited,
+  { version, migrations, context }: ConfiguredDefinition,
+  defaults: Fields,
+  progressed?: Progressed,
+): Adopted {
+  /** The size of the largest copy so far. */
+  let mostPieces = 0;
+  const copyOf = (source: Store): Fields => {
+    let pieces = 0;
+    return source.copy(() => {
+      mostPieces = Math.max(mostPieces, ++pieces);
+      progressed?.();
+    }) as Fields;
+  };
   const from = old.version;
   let { store } = old;
-  let state = store.copy() as Fields;
-  const before = new FieldInventory(state);
+  let state = copyOf(store);
+  const before = new FieldInventory(state, 'state', progressed);
   const emptyBefore = new Set(emptyFieldsOf(state));
   const steps: Migration[] = [];
   for (let to = from + 1; to <= version; to++) {
     const declared = migrations[to];
     if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
-    const migration: Migration = (before) => declared(before, context as never);
+    const migration: Migration = (before) => {
+      progressed?.(1 + Math.floor(mostPieces / PIECES_PER_TIME_LIMIT));
+      const after = declared(before, context as never);
+      progressed?.();
+      return after;
+    };
     steps.push(migration);
     // `made` may run the migration several times, and a migration may change its input. So every run gets its own copy
     // of `store`. The very first run can use `state`, which is such a copy. A later migration must not get the previous
     // migration's result, which may hold one object in two places. In a deploy of its own, it would find two objects.
     const unused = to === from + 1 ? [state] : [];
-    ({ state, store } = made(`the migration to version ${to}`, () =>
-      migration((unused.pop() ?? store.copy()) as never),
-    ));
+    const run = (): object => migration((unused.pop() ?? copyOf(store)) as never);
+    ({ state, store } = made(`the migration to version ${to}`, run, progressed));
   }
-  const after = new FieldInventory(state);
+  const after = new FieldInventory(state, 'state', progressed);
   const isEmptied =
     emptyFieldsOf(state).some((field) => !emptyBefore.has(field)) && after.goneSince(before) !== undefined;
   const slip =
     findOtherKind(state, defaults, 'state') ??
     findOtherField(state, defaults, old.store) ??
     after.findLoss(before, new FieldInventory(defaults)) ??
-    (isEmptied ? findMisread(old.store, steps) : null);
+    (isEmptied ? findMisread(() => copyOf(old.store), steps) : null);
   return { store, misfit: slip && `after the migration to version ${version}, ${slip}` };
 }
 
@@ -111,7 +146,8 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
 export function migratedAgain(old: Inherited, definition: ConfiguredDefinition): Store | null {
   try {
     return migrate(old, definition, {}).store;
-  } catch {
+  } catch (error) {
+    rethrowFailedAllocation(error);
     return null;
   }
 }
@@ -132,7 +168,7 @@ const emptyFieldsOf = (state: Fields): string[] =>
  * Map that was cleared on purpose. So the migrations run again here, on a proxy that records reads. The real run does
  * not use a proxy, because some code cannot handle proxies.
  */
-function findMisread(old: Store, steps: readonly Migration[]): string | null {
+function findMisread(copyOld: () => object, steps: readonly Migration[]): string | null {
   let absent: string | undefined;
   const get = (target: object, field: string | symbol): unknown => {
     if (typeof field === 'string' && !(field in target) && !FEATURES.includes(field)) absent ??= field;
@@ -141,7 +177,7 @@ function findMisread(old: Store, steps: readonly Migration[]): string | null {
   try {
     withoutClockOrRandomness(
       'a migration',
-      () => steps.reduce((state, step) => step(new Proxy(state, { get }) as never), old.copy() as object),
+      () => steps.reduce((state, step) => step(new Proxy(state, { get }) as never), copyOld()),
       { isSame: () => true, isLogged: true },
     );
   } catch {
@@ -191,13 +227,13 @@ function findOtherField(state: Fields, defaults: Fields, old: Store): string | n
  * Builds a store from the state that `make` returns. The state must not depend on the clock or on randomness. To check
  * that, this function may call `make` more than once.
  */
-function made(what: string, make: () => unknown): { state: Fields; store: Store } {
+function made(what: string, make: () => unknown, progressed?: Progressed): { state: Fields; store: Store } {
   const run = () => {
     const state = make();
     if (isAbandoned(state)) throw new TypeError('it has returned a promise; a state machine cannot wait');
     if (typeof state !== 'object' || state === null)
       throw new TypeError('it must return the state, which is an object');
-    return { state: state as Fields, store: new Store<unknown>(state) };
+    return { state: state as Fields, store: new Store<unknown>(state, progressed) };
   };
   try {
     return withoutClockOrRandomness(what, run, {

@@ -6,6 +6,7 @@
 import { statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { runInNewContext } from 'node:vm';
 import { DEFINED_MACHINE } from '../../../node/machine/programs/exported-machine.ts';
 
 const MAX_FRAMES = 64;
@@ -80,13 +81,15 @@ function pathOf(site: NodeJS.CallSite | undefined): string | null {
 }
 
 function stackBelow(callee: (given: never) => unknown): readonly NodeJS.CallSite[] {
-  const { prepareStackTrace, stackTraceLimit } = Error;
+  // The flag --frozen-intrinsics forbids configuring `Error`. A new context has an `Error` that is not frozen.
+  const Tracer: ErrorConstructor = Object.isFrozen(Error) ? runInNewContext('Error') : Error;
+  const { prepareStackTrace, stackTraceLimit } = Tracer;
   try {
-    Object.assign(Error, { prepareStackTrace: (_: Error, sites: unknown) => sites, stackTraceLimit: MAX_FRAMES });
-    const holder: { stack?: unknown } = {};
-    Error.captureStackTrace(holder, callee);
+    Object.assign(Tracer, { prepareStackTrace: (_: Error, sites: unknown) => sites, stackTraceLimit: MAX_FRAMES });
+    const holder: { stack?: unknown } = new Tracer();
+    Tracer.captureStackTrace(holder, callee);
     return Array.isArray(holder.stack) ? holder.stack : [];
   } finally {
-    Object.assign(Error, { prepareStackTrace, stackTraceLimit });
+    Object.assign(Tracer, { prepareStackTrace, stackTraceLimit });
   }
 }

@@ -3,8 +3,10 @@
  * gets for its call. Every worker must compute the same outcome for a command, whichever computer it runs on. Only
  * error messages may differ (see `hasErrorMessage` in format/calls.ts).
  */
+
 import { types } from 'node:util';
 import type { InputIssue } from '../../../base/errors.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from '../../../node/machine/result-writer.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { Handler, SchemaIssue } from '../format/definition.ts';
@@ -85,27 +87,31 @@ export function returned(result: unknown, maxBytes: number): CallOutcome {
 
 /**
  * Encodes a thrown value as an outcome. Call this before the call's transaction ends, because the data of a thrown
- * `Refusal` may contain drafts.
+ * `Refusal` may contain drafts. A failed allocation is no outcome, and is thrown again.
  */
-export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number): CallOutcome {
+export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number, frozenHint?: string): CallOutcome {
   if (thrown instanceof Rejection) return thrown.outcome;
   try {
     if (!isRefusal(thrown)) throw thrown;
     return { status: OUTCOME.refused, value: bounded({ code: thrown.code, data: thrown.data }, 'refusal', maxBytes) };
   } catch (error) {
-    return outcomeOf(OUTCOME.failed, `${name}: ${describeThrown(error)}`);
+    rethrowFailedAllocation(error);
+    return outcomeOf(OUTCOME.failed, `${name}: ${describeThrown(error, frozenHint)}`);
   }
 }
 
-/** Returns the text of a thrown value, with the user's file and line if the stack has them. */
-export function describeThrown(thrown: unknown): string {
+/**
+ * Returns the text of a thrown value, with the user's file and line if the stack has them. `frozenHint` is added if V8
+ * has refused to change a frozen object.
+ */
+export function describeThrown(thrown: unknown, frozenHint = FROZEN_HINT): string {
   const text = textOf(thrown).slice(0, MAX_ERROR_CHARACTERS);
   try {
     // Report no file and line for a stack overflow, because the place of the overflow can differ between workers.
     if (!(types.isNativeError(thrown) || thrown instanceof DOMException) || text.includes('Maximum call stack'))
       return text;
     const place = placeOf(thrown);
-    const message = isChangeOfFrozen(thrown) ? text + FROZEN_HINT : text;
+    const message = isChangeOfFrozen(thrown) ? text + frozenHint : text;
     return place === undefined ? message : `${message} (${place})`;
   } catch {
     return text;
@@ -128,7 +134,7 @@ function bounded(value: unknown, what: string, maxBytes: number): Uint8Array {
   return bytes;
 }
 
-function invalid(name: string, found: readonly SchemaIssue[]): Rejection {
+export function invalid(name: string, found: readonly SchemaIssue[]): Rejection {
   const issues = issuesOf(found);
   return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${describeIssues(issues)}`, issues);
 }

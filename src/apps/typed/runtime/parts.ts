@@ -1,25 +1,35 @@
 /**
  * Holds the parts of a typed state machine's replicated state: the user's state (`store`), timers, idempotency keys,
- * named logs, and the kept states, which are the states from before migrations. The class writes and restores the
- * snapshot of these parts, and computes their digest. Of the named logs, the digest covers only the emitted events.
+ * named logs, and the kept states, which are the states from before migrations. The class freezes, writes and restores
+ * the snapshot of these parts, and computes their digest. Of the named logs, the digest covers only the emitted events.
  * Migrations and rollbacks also start in `restore`, because a code upgrade works by restoring the old code's snapshot
  * into the new code.
  *
  * A snapshot is a sequence of byte arrays, called pieces:
  * 1. `u32 MAGIC`, `u8` runtime version, the machine's name, `u32` version of the state, `u32` checksum of the events.
+ *    If the snapshot has trace contexts, a `u8` 1 follows. From runtime 5 on, the history of the code comes last
+ *    (code-history.ts). It never begins with that byte.
  * 2. A JSON array with the names of the top-level fields that the machine's `state()` declares.
- * 3. The pieces of the kept states, the idempotency keys, the timers, the named logs and the store, in this order.
+ * 3. The pieces of the trace contexts, if there are any. They are no part of the state, and the digest leaves them out.
+ * 4. The pieces of the kept states, the idempotency keys, the timers, the named logs and the store, in this order.
  */
+
 import { hash } from 'node:crypto';
 import type { CodeChange } from '../../../node/machine/contract.ts';
+import { frozenValue, joinFrozen, snapshotOf } from '../../../node/machine/freezing/pieces.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import * as codec from '../../../wire/codec.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { CALL_NAME } from '../format/calls.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { KeptStates } from '../rollback/kept-states.ts';
-import { TimerTable } from '../timers/table.ts';
+import { Recorder } from '../telemetry/recorder.ts';
+import { TraceContexts } from '../telemetry/trace-contexts.ts';
+import { MAX_TIMERS, TimerTable } from '../timers/table.ts';
 import { Store } from '../values/index.ts';
-import { checkRuntime, loadedVersion } from './bundle.ts';
+import { checkRuntime } from './bundle.ts';
+import { CODES, CodeHistory } from './code-history.ts';
 import { Events } from './events.ts';
 import { IdempotencyKeys } from './keys.ts';
 import { adopt, fieldsOf, initialStore } from './migrations.ts';
@@ -29,28 +39,87 @@ import type { ConfiguredDefinition } from './settings.ts';
 /** The first four bytes of a snapshot: "STYP" in ASCII. */
 const MAGIC = 0x5059_5453;
 
+const { ascii, struct, u8, u32 } = codec;
+const HEAD_FIELDS = struct({ magic: u32, runtime: u8, name: ascii(CALL_NAME), version: u32, eventsChecksum: u32 });
+const HAS_TRACES = 1;
+/** The first piece of a snapshot. */
+const HEAD = struct({ fixed: HEAD_FIELDS, rest: codec.rest }).convert(
+  ({ fixed, rest }) => {
+    const hasTraces = rest[0] === HAS_TRACES;
+    return { ...fixed, hasTraces, codes: CODES.decode(rest.subarray(Number(hasTraces))) };
+  },
+  ({ hasTraces, codes, ...fixed }) => ({
+    fixed,
+    rest: Buffer.concat([hasTraces ? Uint8Array.of(HAS_TRACES) : new Uint8Array(0), CODES.encode(codes)]),
+  }),
+);
+/** The second piece of a snapshot. */
+const FIELDS = codec.rest.convert<readonly string[]>(
+  (bytes) => JSON.parse(Buffer.from(bytes).toString()),
+  (fields) => Buffer.from(JSON.stringify(fields)),
+);
+
+/** A snapshot whose first piece has been read as far as the version of the runtime that wrote it. */
+interface OpenSnapshot {
+  readonly runtime: number;
+  /** The first piece. */
+  readonly head: Uint8Array;
+  /** The other pieces. */
+  readonly iterator: Iterator<Uint8Array>;
+}
+
+/** Begins to read a snapshot. Throws unless it is that of a typed machine, with a runtime that this package supports. */
+export function openSnapshot(pieces: Iterable<Uint8Array>): OpenSnapshot {
+  const iterator = pieces[Symbol.iterator]();
+  const head = nextPiece(iterator);
+  if (head.length < 4 || u32At(head, 0) !== MAGIC)
+    throw new Error('the state is not that of a machine made by defineMachine; give this machine a cluster of its own');
+  const runtime = new ByteReader(head, 4).u8();
+  checkRuntime(runtime, 'the state was written by');
+  return { runtime, head, iterator };
+}
+
+function nextPiece(iterator: Iterator<Uint8Array>): Uint8Array {
+  const { done, value } = iterator.next();
+  if (done === true) throw new Error('the snapshot ends too early, or is not that of a machine made by defineMachine');
+  return value;
+}
+
 export class Parts {
-  readonly logs = new LogTable();
+  /** The version of the runtime (bundle.ts). It selects behaviour and formats. */
+  readonly runtime: number;
+  readonly logs: LogTable;
+  readonly traces: TraceContexts;
+  readonly recorder: Recorder;
   readonly events: Events;
-  readonly timers = new TimerTable(() => this.logs.ledger.admitsCopies);
+  readonly timers: TimerTable;
   readonly keys: IdempotencyKeys;
   readonly kept: KeptStates;
+  readonly codes: CodeHistory;
   store: Store;
   /**
    * The reason to refuse a deploy, or null. `restore` sets a reason if a migration seems to be wrong or missing. This
    * field is not part of the replicated state.
    */
   misfit: string | null = null;
-  /** The runtime version for which the machine was bundled (bundle.ts). It selects behaviour and formats. */
-  readonly runtime = loadedVersion();
   readonly #fields: readonly string[];
   readonly #definition: ConfiguredDefinition;
 
-  constructor(definition: ConfiguredDefinition) {
+  constructor(definition: ConfiguredDefinition, runtime: number) {
     this.#definition = definition;
-    this.events = new Events(this.logs, definition.events);
-    this.keys = new IdempotencyKeys(definition.idempotency);
-    this.kept = new KeptStates(definition.rollback);
+    this.runtime = runtime;
+    this.logs = new LogTable(runtime >= RUNTIME_WITH.logsVersion6 ? 6 : 5);
+    this.traces = new TraceContexts(this.logs);
+    this.timers = new TimerTable(
+      () => this.logs.ledger.admitsCopies,
+      runtime >= RUNTIME_WITH.timerLimit ? MAX_TIMERS : null,
+    );
+    this.events = new Events(this.logs, definition.events, this.traces);
+    this.timers.watcher = this.traces;
+    this.recorder = new Recorder(definition, this.traces, () => this.store);
+    this.keys = new IdempotencyKeys(definition, runtime);
+    this.kept = new KeptStates(definition.rollback, runtime);
+    this.codes = new CodeHistory(definition.version);
     this.store = initialStore(definition);
     this.#fields = fieldsOf(this.store);
   }
@@ -66,78 +135,98 @@ export class Parts {
     return hash('sha256', parts.join(' ')).slice(0, 32);
   }
 
+  /** Returns null if the runtime writes a format that cannot be frozen. */
+  freeze(): FrozenState | null {
+    return this.runtime < RUNTIME_WITH.freezing ? null : joinFrozen([this.#freezeAllButStore(), this.store.freeze()]);
+  }
+
   *snapshot(): Generator<Uint8Array, void> {
-    const head = new ByteWriter(64);
-    head.u32(MAGIC);
-    head.u8(this.runtime);
-    head.ascii(this.#definition.name);
-    head.u32(this.#definition.version);
-    head.u32(this.events.checksum);
-    yield head.written();
-    yield Buffer.from(JSON.stringify(this.#fields));
-    yield* this.kept.snapshot();
-    yield* this.keys.snapshot();
-    yield* this.timers.snapshot();
-    yield* this.logs.snapshot();
+    if (this.runtime >= RUNTIME_WITH.freezing) yield* snapshotOf(() => this.#freezeAllButStore());
+    else {
+      yield* snapshotOf(() => this.#freezeHead());
+      yield* this.kept.snapshot();
+      yield* snapshotOf(() => this.keys.freeze());
+      yield* this.timers.snapshot();
+      yield* this.logs.snapshot();
+    }
     yield* this.store.snapshot();
+  }
+
+  #freezeAllButStore(): FrozenState {
+    const { kept, keys, timers, logs } = this;
+    return joinFrozen([
+      this.#freezeHead(),
+      kept.freeze(),
+      keys.freeze(),
+      timers.freeze(),
+      logs.freeze() as FrozenState,
+    ]);
+  }
+
+  /** Freezes what comes before the kept states. */
+  #freezeHead(): FrozenState {
+    const { runtime } = this;
+    const { name, version } = this.#definition;
+    const hasTraces = !this.traces.isEmpty && runtime >= RUNTIME_WITH.telemetry;
+    const codes = runtime >= RUNTIME_WITH.codeHistory ? this.codes.codes : [];
+    const head = { magic: MAGIC, runtime, name, version, eventsChecksum: this.events.checksum, hasTraces, codes };
+    const parts = [frozenValue('the head', HEAD, head), frozenValue('the names of the fields', FIELDS, this.#fields)];
+    return joinFrozen(hasTraces ? [...parts, this.traces.freeze()] : parts);
   }
 
   /**
    * Restores a snapshot. A state of a lower version than this code's is migrated, and a state of a higher version is
    * rolled back. If this code cannot use the snapshot's state, throws an error that names the remedy.
-   * @param change Given only in a code upgrade, where `pieces` is the snapshot that the old code has made.
+   * The snapshot's runtime must not be newer than `this.runtime`.
+   * @param change Given only in a code upgrade, where the old code has made the snapshot.
    */
-  restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
-    const iterator = pieces[Symbol.iterator]();
-    // A `for…of` loop that stops early closes its iterator by calling `return`. `rest` has no `return`, so a loop in
-    // one part's `restore` cannot close `pieces` while later parts still have to read from it.
-    const rest = { [Symbol.iterator]: () => ({ next: () => iterator.next() }) };
-    const next = (): Uint8Array => {
-      const { done, value } = iterator.next();
-      if (done === true)
-        throw new Error('the snapshot ends too early, or is not that of a machine made by defineMachine');
-      return value;
+  restore({ runtime, head, iterator: pieces }: OpenSnapshot, change?: CodeChange): void {
+    const progressed = (timeLimits?: number): void => change?.progressed(timeLimits);
+    // A `for…of` loop that stops early closes its iterator by calling `return`. `iterator` has no `return`, so a loop
+    // in one part's `restore` cannot close it while later parts still have to read from it.
+    const iterator: Iterator<Uint8Array> = {
+      next() {
+        progressed();
+        return pieces.next();
+      },
     };
-    const version = this.#readHead(next());
-    const fields = JSON.parse(Buffer.from(next()).toString()) as string[];
-    this.kept.restore(next);
+    const rest = { [Symbol.iterator]: () => iterator };
+    const next = (): Uint8Array => nextPiece(iterator);
+    const { version, hasTraces } = this.#readHead(head, runtime, change);
+    const fields = FIELDS.decode(next());
+    if (hasTraces) this.traces.restore(next);
+    this.kept.restore(next, runtime);
     this.keys.restore(next);
     this.timers.restore(iterator);
     this.logs.restore(rest);
     this.events.declare();
-    const past = version > this.#definition.version ? rollbackTargetOf(this.#definition, version, this.kept) : null;
+    const past =
+      version > this.#definition.version ? rollbackTargetOf(this.#definition, version, this.kept, change) : null;
     // In a rollback, skip the pieces of the newer state instead of restoring it. The code that is being rolled back may
     // have made that state too large for the memory.
     if (past !== null) for (const _ of rest);
     const found = past ?? { store: Store.restore(rest), version, fields };
-    if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);
-    const adopted = adopt(found, this.#definition, this.#fields);
-    if (past !== null)
-      rollBackState(
-        this.#definition,
-        version,
-        { ...past, store: adopted.store },
-        this.kept,
-        this.timers.pending(),
-        change,
-      );
+    if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null, progressed);
+    const adopted = adopt(found, this.#definition, this.#fields, progressed);
+    if (past !== null) rollBackState(this.#definition, version, { ...past, store: adopted.store }, this, change);
     this.store = adopted.store;
     this.misfit = adopted.misfit;
   }
 
-  /** Checks the first piece of a snapshot, restores the checksum of events, and returns the version of the state. */
-  #readHead(piece: Uint8Array): number {
-    if (piece.length < 4 || u32At(piece, 0) !== MAGIC)
-      throw new Error(
-        'the state is not that of a machine made by defineMachine; give this machine a cluster of its own',
-      );
-    const head = new ByteReader(piece, 4);
-    checkRuntime(head.u8(), 'the state was written by');
-    const name = head.ascii(CALL_NAME);
-    const version = head.u32();
+  /**
+   * Checks the first piece of a snapshot, restores the checksum of events and the history of the code, and returns the
+   * version of the snapshot's state.
+   */
+  #readHead(
+    piece: Uint8Array,
+    runtime: number,
+    change: CodeChange | undefined,
+  ): { readonly version: number; readonly hasTraces: boolean } {
+    const { name, version, eventsChecksum, hasTraces, codes } = HEAD.decode(piece);
     if (name !== this.#definition.name)
       throw new Error(`the state belongs to the machine ${name}, and this code is named ${this.#definition.name}`);
-    this.events.checksum = head.u32();
-    return version;
+    this.events.checksum = eventsChecksum;
+    this.codes.restore(codes, version, runtime < RUNTIME_WITH.codeHistory ? change?.from.hash : undefined);
+    return { version, hasTraces };
   }
 }

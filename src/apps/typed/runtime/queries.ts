@@ -3,12 +3,15 @@
  * must not depend on the clock or on randomness. This file also describes the machine to clients, and checks the
  * pending timers in the dry run of a deploy.
  */
+
 import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { Handler } from '../format/definition.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { decodeValue } from '../values/index.ts';
 import { timerHandler, unknownName } from './commands.ts';
 import { refusalCount, withoutClockOrRandomness } from './determinism.ts';
+import { validatedWhole } from './dropped-fields.ts';
 import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
@@ -18,6 +21,9 @@ import type { ConfiguredDefinition } from './settings.ts';
  * and the answer's hash if the client watches the query (../format/watch.ts).
  */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
+
+/** A query gets the small objects of a large container frozen (../values/records.ts), and V8's error gives no reason. */
+const FROZEN_HINT = '; a query can change neither the state nor built-in objects: change a copy, or use a command';
 
 /**
  * Options for the check that a query's answer does not depend on the clock or on randomness. The check may run the
@@ -38,12 +44,19 @@ export function answerQuery(definition: ConfiguredDefinition, parts: Parts, call
   }
 }
 
-function runQuery({ queries, context }: ConfiguredDefinition, { store }: Parts, { name, input }: Call): CallOutcome {
-  const outcomeOfError = (error: unknown): CallOutcome => outcomeOfThrown(error, name, MAX_ANSWER_BYTES);
+function runQuery(
+  { queries, context }: ConfiguredDefinition,
+  { store, runtime }: Parts,
+  { name, input }: Call,
+): CallOutcome {
+  const outcomeOfError = (error: unknown): CallOutcome => outcomeOfThrown(error, name, MAX_ANSWER_BYTES, FROZEN_HINT);
   try {
     const handler = queries[name];
     if (handler === undefined) throw unknownName('query', name, queries);
-    const checked = validated(handler, name, decodeValue(input));
+    const checked =
+      runtime >= RUNTIME_WITH.wholeInputs
+        ? validatedWhole(handler, name, input)
+        : validated(handler, name, decodeValue(input));
     return store.view((state) => {
       try {
         return returned(handler.run(state as never, checked as never, context as never), MAX_ANSWER_BYTES);
@@ -85,10 +98,16 @@ function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   }
 }
 
-export function describe({ name, version, commands, queries }: ConfiguredDefinition): CallOutcome {
+export function describe(
+  { name, version, commands, queries }: ConfiguredDefinition,
+  { runtime, codes }: Parts,
+): CallOutcome {
   const description: MachineDescription = {
     name,
     version,
+    runtime,
+    // The snapshots of version 4 have no history, and an answer must be the same after a restore.
+    codes: runtime >= RUNTIME_WITH.codeHistory ? codes.ids : codes.ids.slice(-1),
     commands: Object.keys(commands),
     queries: Object.keys(queries),
   };

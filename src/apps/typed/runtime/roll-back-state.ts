@@ -10,6 +10,7 @@
 import { formatCounted } from '../../../base/format.ts';
 import type { CodeChange } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CommandContext, Handler } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
@@ -20,9 +21,11 @@ import {
   type RollbackCall,
   type RollbackGroup,
 } from '../format/rollback.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
 import type { KeptStates, RollbackTarget } from '../rollback/kept-states.ts';
-import { type Run, Trace } from '../rollback/trace.ts';
-import type { Timer } from '../timers/queue.ts';
+import { logOf, type Run, Trace } from '../rollback/trace.ts';
+import { SILENT_LOG } from '../telemetry/recorder.ts';
+import type { TimerTable } from '../timers/table.ts';
 import { decodeValue, type Store } from '../values/index.ts';
 import { within } from './determinism.ts';
 import { outcomeOf, Rejection, returned, validated } from './outcomes.ts';
@@ -43,8 +46,13 @@ type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
  * Removes from `kept` the state that has the same version as the old code, and returns it. Throws if there is none.
  * @param from - The version of the current state, for the error message.
  */
-export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): RollbackTarget {
-  const past = kept.take(version);
+export function rollbackTargetOf(
+  { version }: ConfiguredDefinition,
+  from: number,
+  kept: KeptStates,
+  change?: CodeChange,
+): RollbackTarget {
+  const past = kept.take(version, () => change?.progressed());
   if (past !== null) return past;
   throw new Error(
     `the state has version ${from}, and this code has version ${version}, of which no state is kept; to go back, deploy it as version ${from + 1}, with a migration`,
@@ -56,15 +64,13 @@ export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number
  * @param definition - The old code.
  * @param from - The version of the state that is being abandoned.
  * @param past - The state from before the migration, which the replay changes, and the calls recorded since.
- * @param kept - Receives the report.
- * @param pending - The timers that have not fired yet. Those that the old code cannot run are reported as `stranded`.
+ * @param parts - `kept` receives the report. Pending `timers` that the old code cannot run are reported as `stranded`.
  */
 export function rollBackState(
   definition: ConfiguredDefinition,
   from: number,
   past: RollbackTarget,
-  kept: KeptStates,
-  pending: Iterable<Timer>,
+  { kept, timers, runtime }: { readonly kept: KeptStates; readonly timers: TimerTable; readonly runtime: number },
   change?: CodeChange,
 ): void {
   const groups = new Map<string, RollbackGroup>();
@@ -73,23 +79,31 @@ export function rollBackState(
     groups.set(key, { name, ...verdict, count: (groups.get(key)?.count ?? 0) + count });
   };
   const calls: RollbackCall<Uint8Array>[] = [];
+  // The report has room for few calls, so do not collect a million. `listed` prefers lost calls, so count them apart.
+  const collectedBytes = { lost: 0, other: 0 };
   for (const run of past.runs) {
     change?.progressed();
     const { name, index, key, input } = run;
-    const verdict = replay(definition, past.store, run);
+    const verdict = replay(definition, past.store, run, runtime);
     tally(name, verdict);
-    if (verdict.fate !== 'replayed') calls.push({ name, ...verdict, index, key, input: new Uint8Array(input) });
+    const kind = verdict.fate === 'lost' ? 'lost' : 'other';
+    if (verdict.fate !== 'replayed' && collectedBytes[kind] <= MAX_LISTED_BYTES) {
+      calls.push({ name, ...verdict, index, key, input: new Uint8Array(input) });
+      collectedBytes[kind] += listedBytesOf(run);
+    }
     // A state from an even earlier migration may still be kept. Record the call for a later rollback to that state.
     if (verdict.fate !== 'lost') kept.record(run);
   }
   for (const [name, count] of past.unrecorded)
     tally(name, { fate: 'lost', why: 'it came after rollback.maxCalls was reached' }, count);
-  for (const { command, input, dueMillis } of pending) {
+  for (const { command, input, dueMillis } of timers.pending()) {
+    change?.progressed();
     try {
       within(new Entry(0, 0, dueMillis), () =>
         validated(handlerOf(definition, command, true), command, decodeValue(input)),
       );
     } catch (error) {
+      rethrowFailedAllocation(error);
       tally(command, { fate: 'stranded', why: whyNot(error) });
     }
   }
@@ -127,7 +141,7 @@ export function checkApprovedPlan({ fresh }: KeptStates, { from, to, groups }: A
 }
 
 /** Runs one recorded call with the old code, and compares its checksums with those of the original run. */
-function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdict {
+function replay(definition: ConfiguredDefinition, store: Store, run: Run, runtime: number): Verdict {
   const entry = new Entry(run.index, 0, run.timestampMillis);
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
@@ -139,6 +153,7 @@ function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdi
   };
   const context: CommandContext = {
     settings: definition.context.settings,
+    ...logOf(runtime >= RUNTIME_WITH.telemetry ? SILENT_LOG : undefined),
     now: run.timestampMillis,
     index: run.index,
     random: () => entry.random(),
@@ -160,6 +175,7 @@ function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdi
     if (others.length === 0) return { fate: 'replayed', why: '' };
     return { fate: 'differs', why: `the old code differs in its ${others.join(', ')}` };
   } catch (error) {
+    rethrowFailedAllocation(error);
     return { fate: 'lost', why: whyNot(error) };
   }
 }
@@ -175,13 +191,16 @@ function whyNot(error: unknown): string {
   return error.outcome.status === OUTCOME.unknown ? 'the old code lacks it' : 'the old schema refuses its input';
 }
 
+const listedBytesOf = ({ name, key, input }: Pick<Run, 'name' | 'key' | 'input'>): number =>
+  CALL_BYTES + name.length + Buffer.byteLength(key) + input.length;
+
 /** Selects the calls that the report lists: the lost calls first, and as many as fit into `MAX_LISTED_BYTES`. */
 function listed(calls: readonly RollbackCall<Uint8Array>[]): RollbackCall<Uint8Array>[] {
   let bytes = 0;
   return calls
     .toSorted((one, other) => Number(other.fate === 'lost') - Number(one.fate === 'lost'))
-    .filter(({ name, key, input }) => {
-      bytes += CALL_BYTES + name.length + Buffer.byteLength(key) + input.length;
+    .filter((call) => {
+      bytes += listedBytesOf(call);
       return bytes <= MAX_LISTED_BYTES;
     });
 }

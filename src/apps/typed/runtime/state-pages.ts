@@ -6,8 +6,9 @@
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import { MAX_PAGE_ENTRIES, type StatePage, type StateRequest } from '../format/state.ts';
+import { thaw } from '../values/build.ts';
 import { isIndex, stepTo } from '../values/kinds.ts';
-import { Container, Leaf, List, type Table } from '../values/nodes.ts';
+import { Container, isRecord, Leaf, List, type Stored } from '../values/nodes.ts';
 import { unwrap } from '../values/walk.ts';
 import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
@@ -41,21 +42,28 @@ export function statePage({ version }: CheckedDefinition, { store }: Parts, requ
 
 /** Finds the entry that one step of a path names. A step is text, so "7" also matches the keys `7` and `7n`. */
 function find(node: Container, step: string): Pair | undefined {
-  if (node instanceof List)
-    return isIndex(step) && Number(step) < node.size ? [Number(step), node.slots[node.head + Number(step)]] : undefined;
-  const keys = [step, Number(step), /^-?\d{1,1000}$/.test(step) && BigInt(step), true, false, null, undefined];
-  const [entry] = keys.flatMap((key) => (String(key) === step && (node as Table).find(key)) || []);
-  return entry && [entry.key, node.kind === 'set' ? entry.key : entry.value];
+  const keys =
+    node instanceof List
+      ? [isIndex(step) && Number(step)]
+      : [step, Number(step), /^-?\d{1,1000}$/.test(step) && BigInt(step), true, false, null, undefined];
+  const position = keys.map((key) => (String(key) === step ? node.find(key) : -1)).find((found) => found >= 0);
+  return position === undefined ? undefined : pairAt(node, position);
+}
+
+/** A record is returned as a node, so that the rest of this file meets only one form of container. */
+function pairAt(node: Container, position: number): Pair {
+  const key = node.keyAt(position);
+  const value = node.kind === 'set' ? key : (node.valueAt(position) as Stored);
+  return [key, isRecord(value) ? thaw(value) : value];
 }
 
 function* pairsOf(node: Container, from: number): Generator<Pair> {
   if (node instanceof List) {
-    for (let index = from; index < node.size; index++) yield [index, node.slots[node.head + index]];
+    for (let index = from; index < node.size; index++) yield pairAt(node, node.head + index);
     return;
   }
-  let position = 0;
-  for (const { key, value } of (node as Table).entries())
-    if (position++ >= from) yield [key, node.kind === 'set' ? key : value];
+  let skipped = 0;
+  for (const position of node.positions()) if (skipped++ >= from) yield pairAt(node, position);
 }
 
 function assembled({ kind }: Container, pairs: readonly Pair[]): object {

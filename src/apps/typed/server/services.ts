@@ -1,7 +1,8 @@
 /**
- * Two services that run in a worker's main thread, beside a typed state machine:
+ * Three services that run in a worker's main thread, beside a typed state machine:
  * - `queriesService` serves clients that watch a query. It replies to such a client when the query's answer changes.
  * - `timersService` makes the leader propose a log entry when a timer is due.
+ * - `expiryService` does the same when idempotency keys or kept states are due to be dropped.
  *
  * After applying entries, the state machine sends a report to each service's `applied` hook.
  */
@@ -13,7 +14,7 @@ import { FULL_SHARE } from '../../../core/limits.ts';
 import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import type { Caller, Service, WorkerContext } from '../../../node/worker/service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
-import { TYPED_QUERY } from '../format/calls.ts';
+import { TYPED_COMMAND, TYPED_QUERY } from '../format/calls.ts';
 import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/watch.ts';
 import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
 import { type TimersReport, type TimersStatus, timersStatus, updateTimersAlarms } from '../timers/status.ts';
@@ -28,6 +29,7 @@ const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
 const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
+const EXPIRE = Uint8Array.of(TYPED_COMMAND.expire);
 
 /**
  * Queries that only a dry run may send, to its copy of the state. Clients must not send them: these queries run
@@ -104,6 +106,20 @@ export function timersService(worker: BuiltInContext): Service {
     status() {
       const stats = currentStats();
       return stats && timersStatus(stats);
+    },
+  };
+}
+
+/**
+ * Proposes the command `expire`, which ages the idempotency keys while no keyed calls come (../runtime/keys.ts), and drops
+ * the kept states whose time is over (../rollback/kept-states.ts). The state machine's report to this service is the time
+ * at which the command is due, on the log's clock, or null.
+ */
+export function expiryService(worker: Pick<WorkerContext, 'client' | 'wakeAt'>): Service {
+  return {
+    applied: (dueMillis: number | null | undefined) => worker.wakeAt(dueMillis ?? null),
+    async wake() {
+      await worker.client.propose(EXPIRE, { evenIfFull: true });
     },
   };
 }

@@ -33,7 +33,7 @@ export const FIRED = struct({
 });
 
 /** Text is stored as UTF-16LE, which unlike UTF-8 preserves lone surrogates. */
-const TEXT = bytes(u32).convert(
+export const TEXT = bytes(u32).convert(
   (text) => Buffer.from(text).toString('utf16le'),
   (text) => Buffer.from(text, 'utf16le'),
 );
@@ -52,9 +52,7 @@ export const HEAD = tagged(
   'the snapshot has timers of another format; upgrade scriptorium',
 );
 
-/**
- * One timer. The pieces after `HEAD` hold the queued timers in firing order, and then the timers that were given up.
- */
+/** One timer. The pieces after `HEAD` hold the timers in any order. */
 export const TIMER: codec.Codec<Timer> = struct({
   dueMillis: u64,
   sequence: u64,

@@ -2,6 +2,8 @@
  * The priority queue of a typed machine's pending timers, which table.ts uses. Timers fire in order of due time. Timers
  * with the same due time fire in the order in which they were set.
  */
+import { Heap, type HeapEntry } from '../../../base/heap.ts';
+import type { Member, Partition } from '../../../node/machine/freezing/partitions.ts';
 import { latin1Of } from '../values/text.ts';
 
 export interface Timer {
@@ -29,7 +31,7 @@ interface Failure {
   readonly error: string;
 }
 
-export class QueuedTimer implements Timer {
+export class QueuedTimer implements Timer, Member, HeapEntry {
   readonly id: string | null;
   readonly dueMillis: number;
   readonly sequence: number;
@@ -38,7 +40,10 @@ export class QueuedTimer implements Timer {
   /** The input as a Latin-1 string, which needs far less memory than a short Uint8Array. */
   readonly inputText: string;
   /** The timer's index in the heap, so that a cancelled timer can be removed immediately and without a search. */
-  position = 0;
+  position = -1;
+  partition: Partition | null = null;
+  slot = 0;
+  freezes = 0;
 
   constructor(timer: Timer, dueMillis = timer.dueMillis, failure = timer.failure) {
     this.id = timer.id;
@@ -57,16 +62,15 @@ export class QueuedTimer implements Timer {
 const isBefore = (one: Timer, other: Timer): boolean =>
   one.dueMillis < other.dueMillis || (one.dueMillis === other.dueMillis && one.sequence < other.sequence);
 
-/** A binary heap. */
 export class TimerQueue {
-  readonly #heap: QueuedTimer[] = [];
+  readonly #heap = new Heap<QueuedTimer>(isBefore);
 
   get size(): number {
-    return this.#heap.length;
+    return this.#heap.entries.length;
   }
 
   get first(): QueuedTimer | undefined {
-    return this.#heap[0];
+    return this.#heap.first;
   }
 
   /**
@@ -74,40 +78,18 @@ export class TimerQueue {
    * between workers, because it depends on the history of insertions and removals.
    */
   sorted(): Timer[] {
-    return this.#heap.toSorted((one, other) => (isBefore(one, other) ? -1 : 1));
+    return this.#heap.entries.toSorted((one, other) => (isBefore(one, other) ? -1 : 1));
   }
 
   countDue(nowMillis: number): number {
-    return this.#heap.filter(({ dueMillis }) => dueMillis <= nowMillis).length;
+    return this.#heap.entries.filter(({ dueMillis }) => dueMillis <= nowMillis).length;
   }
 
   add(timer: QueuedTimer): void {
-    this.#settle(timer, this.#heap.length);
+    this.#heap.update(timer, true);
   }
 
   remove(timer: QueuedTimer): void {
-    const last = this.#heap.pop() as QueuedTimer;
-    if (last !== timer) this.#settle(last, timer.position);
-  }
-
-  /** Places `timer` in the heap, sifting up or down from the vacant position `start`. */
-  #settle(timer: QueuedTimer, start: number): void {
-    const heap = this.#heap;
-    let gap = start;
-    while (gap > 0 && isBefore(timer, heap[(gap - 1) >>> 1]!)) gap = this.#move((gap - 1) >>> 1, gap);
-    for (let child = 2 * gap + 1; child < heap.length; child = 2 * gap + 1) {
-      if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++;
-      if (!isBefore(heap[child]!, timer)) break;
-      gap = this.#move(child, gap);
-    }
-    heap[gap] = timer;
-    timer.position = gap;
-  }
-
-  #move(from: number, to: number): number {
-    const timer = this.#heap[from]!;
-    this.#heap[to] = timer;
-    timer.position = to;
-    return from;
+    this.#heap.update(timer, false);
   }
 }

@@ -10,8 +10,14 @@
  * queue.ts orders the timers, format.ts encodes them, and status.ts reports on them. When the log is idle,
  * ../server/services.ts proposes a `FIRE_TIMERS` command, only so that there is an entry at which due timers fire.
  */
+
+import type { BoundUse } from '../../../base/alarms/bounds.ts';
+import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
+import { isBoundary, Partitions, type RowFormat } from '../../../node/machine/freezing/partitions.ts';
+import { frozenValue, isSameData, joinFrozen, snapshotOf } from '../../../node/machine/freezing/pieces.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { countWhile } from '../../logs/state/count-while.ts';
 import { SmallMap } from '../values/small-map.ts';
 import { FAILED_PAGE, FIRED, HEAD, SKIPPED, TIMER } from './format.ts';
 import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';
@@ -21,6 +27,11 @@ import type { TimerStats } from './status.ts';
  * The maximum number of timers that one entry fires. All of them together must finish within one command's time limit.
  */
 export const MAX_FIRED_PER_ENTRY = 100;
+/**
+ * The most timers, pending or failed. It is below 2^23, because a `Map` with that many keys may refuse to grow, and
+ * workers could disagree on when.
+ */
+export const MAX_TIMERS = 8_000_000;
 const MAX_DELAY_MILLIS = 100 * 366 * 24 * 3_600_000;
 const MAX_ID_LENGTH = 1024;
 const MAX_MESSAGE_LENGTH = 500;
@@ -34,14 +45,45 @@ const FIRST_PAUSE_MILLIS = 1000;
  * - `bytes`: the page ends once its inputs exceed this size in total.
  */
 const LISTED = { timers: 400, inputBytes: 64 * 1024, bytes: 1024 * 1024 };
-const PIECE_BYTES = 256 * 1024;
+
+const ROWS: RowFormat<QueuedTimer, QueuedTimer> = {
+  name: 'the timers',
+  isImmutable: true,
+  rowsOf: (timer) => [timer],
+  write: TIMER.write,
+  read: (reader) => new QueuedTimer(TIMER.read(reader)),
+  checksumOf: hashOf,
+  isSame: (one, other) =>
+    one.id === other.id &&
+    one.dueMillis === other.dueMillis &&
+    one.sequence === other.sequence &&
+    one.command === other.command &&
+    one.inputText === other.inputText &&
+    isSameData(one.failure, other.failure),
+};
+
+/** Learns when a timer begins and ceases to exist. A failed timer that waits for a retry still exists. */
+interface TimerWatcher {
+  timerSet(sequence: number): void;
+  timerEnded(sequence: number): void;
+}
 
 export class TimerTable {
+  watcher: TimerWatcher | null = null;
   readonly #queue = new TimerQueue();
+  readonly #partitions = new Partitions(ROWS);
   readonly #byId = new Map<string, QueuedTimer>();
   /** The timers whose last attempt has failed, by sequence number. */
   readonly #unresolved = new Map<number, QueuedTimer>();
+  /**
+   * The sequence numbers of `#unresolved` in ascending order, and perhaps of timers that have left it since. Null if it
+   * must be rebuilt. Without this cache, listing many failed timers would sort all of them for each page.
+   */
+  #unresolvedOrder: Float64Array | null = null;
   readonly #mayFire: () => boolean;
+  readonly #maxTimers: number | null;
+  /** The number of timers, including those that were given up. */
+  #count = 0;
   /** How many timers were ever set. This is also the sequence number of the next timer. */
   #set = 0;
   /** How many attempts have ever failed. */
@@ -56,7 +98,7 @@ export class TimerTable {
    * texts vary by Node.js version.
    */
   #lastFailure: string | null = null;
-  /** The sum of the hashes of all timers, for `digest`. */
+  /** The sum of the hashes of all timers, for `digest` and for the check of a snapshot. */
   #sum = 0;
   /**
    * The running command's changes: each timer that it has set, and null for each that it has cancelled. The key is the
@@ -68,9 +110,17 @@ export class TimerTable {
   readonly #changes = new SmallMap<string | number, QueuedTimer | null>();
   #setByCommand = 0;
 
-  /** Timers fire only while `mayFire` returns true. Its answer must depend on replicated state alone. */
-  constructor(mayFire = () => true) {
+  /**
+   * @param mayFire Timers fire only while it returns true. Its answer must depend on replicated state alone.
+   * @param maxTimers Null for version 4 of the runtime, which refuses no timer.
+   */
+  constructor(mayFire = () => true, maxTimers: number | null = MAX_TIMERS) {
     this.#mayFire = mayFire;
+    this.#maxTimers = maxTimers;
+  }
+
+  get use(): BoundUse {
+    return { used: this.#count, limit: this.#maxTimers ?? MAX_TIMERS };
   }
 
   get stats(): TimerStats {
@@ -92,12 +142,29 @@ export class TimerTable {
     if (typeof millis !== 'number' || !(Math.abs(millis) <= MAX_DELAY_MILLIS))
       throw new RangeError(`the delay of a timer is ${String(millis)}; give milliseconds, for up to 100 years`);
     if (id !== undefined) checkId(id);
+    if (this.#maxTimers !== null && this.#count + this.#changes.size >= this.#maxTimers) this.#checkRoomFor(id);
     const dueMillis = nowMillis + Math.max(0, Math.ceil(millis));
     const sequence = this.#set + this.#setByCommand++;
     this.#changes.set(
       id ?? sequence,
       new QueuedTimer({ id: id ?? null, dueMillis, sequence, command, input, failure: null }),
     );
+  }
+
+  /**
+   * Throws if the running command would leave too many timers by setting the timer `id`. A command may always replace a
+   * timer, or set one in place of a timer that it has cancelled.
+   */
+  #checkRoomFor(id: string | undefined): void {
+    const isInTable = (key: unknown): boolean => typeof key === 'string' && this.#byId.has(key);
+    const changed = id === undefined ? undefined : this.#changes.get(id);
+    if (changed === undefined ? isInTable(id) : changed !== null) return;
+    let count = this.#count;
+    this.#changes.forEach((timer, key) => {
+      count += Number(timer !== null) - Number(isInTable(key));
+    });
+    if (count >= this.#maxTimers!)
+      throw new RangeError(`after: there are ${count} timers, which is the maximum; cancel some, or drop failed ones`);
   }
 
   /** Cancels the timer with this id. Returns whether such a timer was pending. */
@@ -114,8 +181,13 @@ export class TimerTable {
     if (this.#changes.size === 0) return;
     this.#changes.forEach((timer, key) => {
       const replaced = typeof key === 'string' ? this.#byId.get(key) : undefined;
-      if (replaced !== undefined) this.#remove(replaced);
-      if (timer !== null) this.#add(timer);
+      if (replaced !== undefined) {
+        this.#remove(replaced);
+        this.watcher?.timerEnded(replaced.sequence);
+      }
+      if (timer === null) return;
+      this.#add(timer);
+      this.watcher?.timerSet(timer.sequence);
     });
     this.#set += this.#setByCommand;
     this.rollBack();
@@ -138,7 +210,9 @@ export class TimerTable {
       try {
         run(timer);
         this.commit();
+        this.watcher?.timerEnded(timer.sequence);
       } catch (error) {
+        rethrowFailedAllocation(error);
         this.rollBack();
         this.#fail(timer, error instanceof Error ? error.message : 'it threw something that is no Error', nowMillis);
       }
@@ -163,6 +237,7 @@ export class TimerTable {
     const failure = { attempts, isGivenUp: attempts >= maxAttempts, error: why.slice(0, MAX_MESSAGE_LENGTH) };
     const pauseMillis = failure.isGivenUp ? 0 : FIRST_PAUSE_MILLIS << (attempts - 1);
     this.#add(new QueuedTimer(timer, nowMillis + pauseMillis, failure));
+    if (timer.failure === null) this.#unresolvedOrder = null;
     this.#failed++;
     this.#lastFailure = `${timer.command}: ${failure.error}`;
   }
@@ -175,8 +250,8 @@ export class TimerTable {
     const found = [...new Set(sequences)].flatMap((sequence) => this.#unresolved.get(sequence) ?? []);
     for (const timer of found) {
       this.#remove(timer);
-      if (dueMillis === null) continue;
-      this.#add(new QueuedTimer(timer, dueMillis, { ...timer.failure!, isGivenUp: false }));
+      if (dueMillis === null) this.watcher?.timerEnded(timer.sequence);
+      else this.#add(new QueuedTimer(timer, dueMillis, { ...timer.failure!, isGivenUp: false }));
     }
     return found.length;
   }
@@ -193,14 +268,19 @@ export class TimerTable {
     return FAILED_PAGE.encode({ lastFailure: this.#lastFailure, timers });
   }
 
-  #unresolvedFrom(from: number): Timer[] {
-    const timers = [...this.#unresolved.values()].filter(({ sequence }) => sequence >= from);
-    return timers.sort((one, other) => one.sequence - other.sequence);
+  *#unresolvedFrom(from: number): Generator<Timer, void> {
+    if (this.#unresolvedOrder === null || this.#unresolvedOrder.length > 2 * this.#unresolved.size)
+      this.#unresolvedOrder = new Float64Array(this.#unresolved.keys()).sort();
+    const order = this.#unresolvedOrder;
+    for (let at = countWhile(order, (sequence) => sequence < from); at < order.length; at++) {
+      const timer = this.#unresolved.get(order[at]!);
+      if (timer !== undefined) yield timer;
+    }
   }
 
   /** Returns all timers: the queued ones in firing order, and then the ones that were given up. */
   pending(): readonly Timer[] {
-    return this.#queue.sorted().concat(this.#unresolvedFrom(0).filter(isGivenUp));
+    return this.#queue.sorted().concat([...this.#unresolvedFrom(0)].filter(isGivenUp));
   }
 
   /**
@@ -229,18 +309,14 @@ export class TimerTable {
     return ([this.#set, this.#failed, this.#suspects].reduce(mix, this.#sum) >>> 0).toString(16).padStart(8, '0');
   }
 
-  *snapshot(): Generator<Uint8Array, void> {
-    const timers = this.pending();
-    const { failed, lastFailure } = this.stats;
-    yield HEAD.encode({ set: this.#set, failed, count: timers.length, suspects: this.#suspects, lastFailure });
-    let writer = new ByteWriter(1024);
-    for (const timer of timers) {
-      TIMER.write(writer, timer);
-      if (writer.length < PIECE_BYTES) continue;
-      yield writer.written();
-      writer = new ByteWriter(1024);
-    }
-    if (writer.length > 0) yield writer.written();
+  freeze(): FrozenState {
+    const counters = { set: this.#set, failed: this.#failed, count: this.#count, suspects: this.#suspects };
+    const head = frozenValue(ROWS.name, HEAD, { ...counters, lastFailure: this.#lastFailure });
+    return joinFrozen([head, this.#partitions.freeze(this.#sum)]);
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    return snapshotOf(() => this.freeze());
   }
 
   /** Restores the timers. Consumes only the pieces that `snapshot` wrote, and leaves later pieces in the iterator. */
@@ -255,15 +331,17 @@ export class TimerTable {
     this.#failed = failed;
     this.#suspects = suspects;
     this.#lastFailure = lastFailure;
+    this.#unresolvedOrder = null;
     for (let left = count; left > 0; )
-      for (const reader = new ByteReader(next()); !reader.isAtEnd; left--)
-        this.#add(new QueuedTimer(TIMER.read(reader)));
+      for (const reader = new ByteReader(next()); !reader.isAtEnd; left--) this.#add(ROWS.read(reader));
   }
 
   #add(timer: QueuedTimer): void {
     if (!isGivenUp(timer)) this.#queue.add(timer);
     if (timer.failure !== null) this.#unresolved.set(timer.sequence, timer);
     if (timer.id !== null) this.#byId.set(timer.id, timer);
+    this.#partitions.add(timer, isBoundary(timer.sequence));
+    this.#count++;
     this.#sum = (this.#sum + hashOf(timer)) | 0;
   }
 
@@ -271,6 +349,8 @@ export class TimerTable {
     if (!isGivenUp(timer)) this.#queue.remove(timer);
     if (timer.failure !== null) this.#unresolved.delete(timer.sequence);
     if (timer.id !== null) this.#byId.delete(timer.id);
+    this.#partitions.remove(timer);
+    this.#count--;
     this.#sum = (this.#sum - hashOf(timer)) | 0;
   }
 }

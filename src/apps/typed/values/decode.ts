@@ -5,6 +5,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { keepShape } from '../../../base/keep-shape.ts';
+import { emptyNode } from './build.ts';
 import {
   FORMAT_VERSION,
   hasLoneSurrogate,
@@ -14,16 +15,22 @@ import {
   MalformedValue,
   TAG,
 } from './format.ts';
-import { hasProperties, isIndex, isPrimitive, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
-import { Leaf, List, type Stored, Table } from './nodes.ts';
+import type { AsciiText } from './hash.ts';
+import {
+  CONTAINER_KINDS,
+  type ContainerKind,
+  hasProperties,
+  isIndex,
+  MAX_DEPTH,
+  MAX_ENTRIES,
+  type Primitive,
+} from './kinds.ts';
+import { Leaf, type Settled } from './nodes.ts';
 import { nameAt, SHORT_TEXT, shortAsciiAt } from './text.ts';
 
-const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);
+export const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);
 const FLOAT = new DataView(new ArrayBuffer(8));
 const MAX_INDEX = 2 ** 32 - 2;
-const CONTAINERS = new Map(
-  (['array', 'object', 'dictionary', 'map', 'set'] as const).map((kind) => [TAG[kind] as number, kind]),
-);
 
 /** Reads values from bytes, or from the pieces of a snapshot. Nothing that it returns shares memory with the input. */
 export class ValueReader {
@@ -43,9 +50,9 @@ export class ValueReader {
     this.#more = more;
   }
 
-  version(): void {
-    const version = this.#tag();
-    if (version !== FORMAT_VERSION) throw malformed(`format ${version}, where this release reads ${FORMAT_VERSION}`);
+  version(expected = FORMAT_VERSION): void {
+    const version = this.tag();
+    if (version !== expected) throw malformed(`format ${version}, where this release reads ${expected}`);
   }
 
   end(): void {
@@ -53,13 +60,11 @@ export class ValueReader {
   }
 
   value(depth = 0): unknown {
-    const tag = this.#tag();
-    if (tag < TAG.date || tag > TAG.buffer) return this.#primitive(tag);
+    const tag = this.tag();
+    if (tag < TAG.date || tag > TAG.buffer) return this.primitive(tag);
     if (--this.#objectsLeft < 0) throw malformed('too many objects');
-    if (tag === TAG.date) return this.#date();
-    if (tag === TAG.bytes) return new Uint8Array(this.#sized());
-    if (tag === TAG.buffer) return Buffer.from(new Uint8Array(this.#sized()).buffer);
-    const count = this.#entries(depth);
+    if (tag === TAG.date || tag === TAG.bytes || tag === TAG.buffer) return this.leaf(tag);
+    const count = this.entries(depth);
     if (tag === TAG.object) return this.#object({}, count, depth + 1);
     if (tag === TAG.dictionary) return this.#object(Object.create(null), count, depth + 1);
     if (tag !== TAG.array) return this.#collection(tag === TAG.map ? new Map() : new Set(), count, depth + 1);
@@ -72,35 +77,59 @@ export class ValueReader {
    * Reads one value directly into the tree nodes of a value store (nodes.ts). Decoding it into plain JavaScript objects
    * first would need memory for a second copy of the state.
    */
-  stored(depth = 0): Stored {
-    const kind = CONTAINERS.get(this.#tag());
-    if (kind === undefined) {
-      this.#at--;
-      const value = this.value(depth);
-      return isPrimitive(value) ? value : new Leaf(value as Date | Uint8Array);
-    }
-    const node = kind === 'array' ? new List() : new Table(kind);
-    for (let left = this.#entries(depth); left > 0; left--) {
-      const key = node instanceof Table ? this.#newKey(node) : undefined;
+  stored(depth: number, tag = this.tag()): Settled {
+    if (tag < TAG.date) return this.primitive(tag);
+    const kind = CONTAINER_KINDS[tag];
+    if (kind === undefined) return new Leaf(this.leaf(tag));
+    const node = emptyNode(kind);
+    for (let left = this.entries(depth); left > 0; left--) {
+      const key = kind === 'array' ? undefined : this.key(kind);
+      if (node.find(key) >= 0) throw malformed('a key twice');
       node.append(key, kind === 'set' ? undefined : this.stored(depth + 1));
     }
+    node.seal();
     return node;
   }
 
-  #newKey(table: Table): Primitive {
-    const tag = this.#tag();
-    const isName = hasProperties(table.kind);
-    const key = tag === TAG.utf8 ? this.#utf8(isName) : this.#primitive(tag);
-    if (isName && typeof key !== 'string') throw malformed('a key that is no string');
-    if (table.find(key) !== undefined || Object.is(key, -0)) throw malformed('a key twice, or the key -0');
-    // Using `key` as a property name makes V8 intern it, and `Object.keys` returns the interned string. All tables with
-    // this key then share one string, which saves memory.
-    return isName && !isIndex(key as string) ? Object.keys({ __proto__: null, [key as string]: 0 })[0] : key;
+  /** Reads a key of an object, Map or Set. */
+  protected key(kind: ContainerKind): Primitive {
+    const tag = this.tag();
+    const isName = hasProperties(kind);
+    const key = tag === TAG.utf8 ? this.#utf8(isName) : this.primitive(tag);
+    if (typeof key === 'string') return key;
+    if (isName) throw malformed('a key that is no string');
+    if (Object.is(key, -0)) throw malformed('the key -0');
+    return key;
   }
 
-  #entries(depth: number): number {
+  /**
+   * Reads what follows the tag of a UTF-8 string, if the string is short and ASCII, and points `text` at its bytes.
+   * Otherwise reads nothing, and returns false.
+   */
+  protected ascii(text: AsciiText): boolean {
+    const bytes = this.#bytes;
+    const start = this.#at + 1;
+    if (start > bytes.length) return false;
+    const length = bytes[start - 1]!;
+    if (length > 127 || start + length > bytes.length) return false;
+    for (let at = start; at < start + length; at++) if (bytes[at]! > 127) return false;
+    text.start = start;
+    text.length = length;
+    this.#at = start + length;
+    return true;
+  }
+
+  protected leaf(tag: number): Date | Uint8Array {
+    if (tag === TAG.date) return this.#date();
+    if (tag === TAG.bytes) return new Uint8Array(this.#sized());
+    if (tag === TAG.buffer) return Buffer.from(new Uint8Array(this.#sized()).buffer);
+    throw malformed(`tag ${tag} has no meaning here`);
+  }
+
+  /** Reads the number of entries of a container that has `depth` containers around it. */
+  protected entries(depth: number): number {
     if (depth >= MAX_DEPTH) throw malformed(`nested more than ${MAX_DEPTH} deep`);
-    const count = this.#count();
+    const count = this.count();
     if (count > MAX_ENTRIES) throw malformed('too many entries');
     return count;
   }
@@ -108,8 +137,8 @@ export class ValueReader {
   #object(object: Record<string, unknown>, count: number, depth: number): object {
     let lastIndex = -1;
     for (let done = 0; done < count; done++) {
-      const tag = this.#tag();
-      const key = tag === TAG.utf8 ? this.#utf8(true) : this.#primitive(tag);
+      const tag = this.tag();
+      const key = tag === TAG.utf8 ? this.#utf8(true) : this.primitive(tag);
       if (typeof key !== 'string') throw malformed('a key that is no string');
       if (isIndex(key)) {
         if (Number(key) <= lastIndex) throw malformed('keys out of order');
@@ -138,7 +167,7 @@ export class ValueReader {
 
   #collection(collection: Map<unknown, unknown> | Set<unknown>, count: number, depth: number): object {
     for (let done = 0; done < count; done++) {
-      const key = this.#primitive(this.#tag());
+      const key = this.primitive(this.tag());
       if (collection instanceof Map) collection.set(key, this.value(depth));
       else collection.add(key);
       if (collection.size === done || Object.is(key, -0)) throw malformed('a key twice, or the key -0');
@@ -146,7 +175,7 @@ export class ValueReader {
     return collection;
   }
 
-  #primitive(tag: number): Primitive {
+  protected primitive(tag: number): Primitive {
     switch (tag) {
       case TAG.undefined:
         return undefined;
@@ -156,7 +185,7 @@ export class ValueReader {
       case TAG.true:
         return tag === TAG.true;
       case TAG.count:
-        return this.#count();
+        return this.count();
       case TAG.float: {
         const value = this.#float();
         if (isCount(value)) throw malformed('a count written as a float');
@@ -211,13 +240,13 @@ export class ValueReader {
   }
 
   #sized(): Buffer {
-    const length = this.#count();
+    const length = this.count();
     if (length > this.#bytes.length - this.#at) throw malformed('it ends too early');
     this.#at += length;
     return Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset + this.#at - length, length);
   }
 
-  #count(): number {
+  protected count(): number {
     let count = 0;
     for (let shift = 0; ; shift += 7) {
       const byte = this.#byte();
@@ -227,7 +256,7 @@ export class ValueReader {
     }
   }
 
-  #tag(): number {
+  protected tag(): number {
     if (this.#at < this.#bytes.length) return this.#bytes[this.#at++]!;
     this.#hasMore();
     return this.#byte();

@@ -1,36 +1,35 @@
 /**
  * The base class of drafts. The state of a typed machine is stored as a tree of nodes (nodes.ts). A draft is the proxy
  * that the user's code gets in place of an object, array, Map or Set of that state. A write through the proxy changes
- * the node immediately, and the draft remembers how to undo the write.
+ * the node immediately. The draft's `Edit` (edit.ts) keeps the node's hash up to date, and can undo the write.
  *
- * Each node has a hash of its content, which its draft keeps up to date. A node consists of slots: properties, array
- * items, or entries of a Map or Set. Each slot contributes one number, its *term*. The hash is the sum of these terms.
- *
- * A slot is *opened* when it is written. It is also opened when an object is read from it, because the user's code may
- * then change that object. Opening saves the slot's old value, and subtracts its term from the hash.
- *
- * A *transaction* is the run of one command. It *commits* unless the command throws. At the commit, each open slot is
- * *settled*: its final value is converted into stored nodes, and its new term is added to the hash.
+ * The draft of a record (records.ts) has no node at first, and answers reads from the record. When the draft first
+ * needs a node, it *thaws* the record, and puts the node into the record's slot.
  */
 
 import { inspect, types } from 'node:util';
+import { thaw } from './build.ts';
+import type { Edit } from './edit.ts';
 import { UnstorableValue } from './format.ts';
-import { notData, stepTo } from './kinds.ts';
-import { type Container, DRAFT, type Entry, type Stored, type Table } from './nodes.ts';
-import { checkValue, unwrap } from './walk.ts';
+import { type ContainerKind, notData, stepTo } from './kinds.ts';
+import { Container, DRAFT, isNode } from './nodes.ts';
+import { type FrozenRecord, isArrayRecord } from './records.ts';
+import { checkValue } from './walk.ts';
 
 /** What a draft needs of its transaction. */
 export interface Scope {
   readonly writable: boolean;
   readonly ended: boolean;
-  /** Saves what is needed to undo adding or removing `entry`. A table is an object, Map or Set. */
-  willRelink(table: Table, entry: Entry): void;
-  /**
-   * Returns what the user's code gets for the content of a slot: a draft for a container, a copy for a Date or bytes.
-   */
+  /** Begins the edit of a node. */
+  edit(node: Container): Edit;
+  /** Notes that `draft` has thawed its record into `node`. */
+  thawed(draft: Draft, node: Container): void;
+  /** Notes that the container of `draft` is about to reach a multiple of NOTED_ENTRIES (largest-container.ts). */
+  willGrow(draft: Draft): void;
+  /** Returns what the user's code gets for a node: a draft for a container, a copy for a Date or bytes. */
   lend(value: unknown, parent: Draft, key: unknown): unknown;
-  /** Converts the content of an open slot into its stored form. `depth` is the number of containers around it. */
-  settle(value: unknown, depth: number): Stored;
+  /** Returns the draft of a record. `position` is that of the record's slot in the parent. */
+  lendRecord(record: FrozenRecord, parent: Draft, key: unknown, position: number): object;
 }
 
 /**
@@ -54,55 +53,82 @@ export const draftOf = (value: unknown): Draft | undefined =>
 
 export abstract class Draft<Node extends Container = Container> implements ProxyHandler<object> {
   readonly proxy: object;
-  /** The nesting depth of the node when the draft was made; 0 for the root of the state. */
-  readonly depth: number;
   /** How far the commit has come with this draft. The commit uses it to detect cycles and nodes that occur twice. */
   phase: 'open' | 'settling' | 'settled' = 'open';
   /** Whether `Object.freeze` was called on the proxy. The draft then refuses writes until the transaction ends. */
   isFrozen = false;
   protected readonly scope: Scope;
-  readonly #node: Node;
+  #content: Node | FrozenRecord;
+  #edit: Edit | undefined = undefined;
   readonly #parent: Draft | undefined;
   readonly #key: unknown;
-  /** `#high` and `#low` are the two halves of the node's hash when the draft was made. `release` can restore them. */
-  readonly #high: number;
-  readonly #low: number;
+  /** For the draft of a record that has not been thawed, the position of the record in the parent. Otherwise -1. */
+  #recordPosition: number;
 
-  constructor(target: object, scope: Scope, node: Node, parent: Draft | undefined, key: unknown) {
+  constructor(
+    target: object,
+    scope: Scope,
+    content: Node | FrozenRecord,
+    parent?: Draft,
+    key?: unknown,
+    position = -1,
+  ) {
     this.proxy = new Proxy(target, this);
-    this.depth = parent === undefined ? 0 : parent.depth + 1;
     this.scope = scope;
-    this.#node = node;
+    this.#content = content;
     this.#parent = parent;
     this.#key = key;
-    this.#high = node.high;
-    this.#low = node.low;
+    this.#recordPosition = position;
   }
 
-  /** Settles the open slots, and puts their terms back into the hash. */
-  abstract settle(depth: number): void;
-
-  /**
-   * Called when the transaction ends. If it did not commit, restores the node's hash. Subclasses also restore the
-   * node's slots.
-   */
-  release(committed: boolean): void {
-    if (committed) return;
-    this.#node.high = this.#high;
-    this.#node.low = this.#low;
+  /** The nesting depth of the node when the draft was made; 0 for the root of the state. */
+  get depth(): number {
+    return this.#parent === undefined ? 0 : this.#parent.depth + 1;
   }
 
   get path(): string {
     return this.#parent === undefined ? 'state' : this.#parent.pathTo(this.#key);
   }
 
-  pathTo(key: unknown): string {
-    return this.path + stepTo(this.#node.kind, key);
+  /** The keys that lead from the root of the state to the node. */
+  get pathKeys(): readonly unknown[] {
+    return this.#parent === undefined ? [] : [...this.#parent.pathKeys, this.#key];
   }
 
-  get node(): Node {
-    if (!this.scope.ended) return this.#node;
+  pathTo(key: unknown): string {
+    return this.path + stepTo(kindOfContent(this.#content), key);
+  }
+
+  get kind(): ContainerKind {
+    return kindOfContent(this.content);
+  }
+
+  /** The node, or the record if it has not been thawed. */
+  get content(): Node | FrozenRecord {
+    if (!this.scope.ended) return this.#content;
     throw new TypeError(`${this.path} was kept from a command or query that has ended: read it from the state again`);
+  }
+
+  /** The node. Thaws a record. */
+  get node(): Node {
+    const { content } = this;
+    return this.#recordPosition < 0 ? (content as Node) : this.#thaw();
+  }
+
+  /** The record, or undefined if the draft has a node. */
+  protected get record(): FrozenRecord | undefined {
+    const { content } = this;
+    return this.#recordPosition < 0 ? undefined : (content as FrozenRecord);
+  }
+
+  /** The edit of the node, or undefined if no slot has been opened. */
+  get editIfAny(): Edit | undefined {
+    return this.#edit;
+  }
+
+  protected get edit(): Edit {
+    this.#edit ??= this.scope.edit(this.node);
+    return this.#edit;
   }
 
   protected get writableNode(): Node {
@@ -110,6 +136,19 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
     if (this.isFrozen) throw new TypeError(`${this.path} cannot be changed: it was frozen earlier in this call`);
     if (this.scope.writable) return node;
     throw readOnly(this.path);
+  }
+
+  /** Returns what the user's code gets for the slot at `position` of `node`, which is the node of this draft. */
+  read(node: Node, position: number): unknown {
+    const value = node.valueAt(position);
+    if (typeof value !== 'object' || value === null) return value;
+    if (isNode(value)) {
+      if (this.scope.writable) this.edit.open(position);
+      return this.scope.lend(value, this, node.keyAt(position));
+    }
+    // A query gets a record itself. An open slot holds no record, but an object that the command has assigned.
+    if (!this.scope.writable || this.#edit?.isOpen(position)) return value;
+    return this.scope.lendRecord(value as FrozenRecord, this, node.keyAt(position), position);
   }
 
   /**
@@ -122,7 +161,9 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
     } catch (error) {
       throw this.refusal(key, error);
     }
-    return typeof value === 'object' && value !== null ? unwrap(value) : value;
+    if (typeof value !== 'object' || value === null) return value;
+    const draft = (value as { [DRAFT]?: Draft })[DRAFT];
+    return draft?.proxy === value ? draft.node : value;
   }
 
   protected refusal(key: unknown, error: unknown): unknown {
@@ -146,6 +187,21 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   preventExtensions(): boolean {
     throw new TypeError(`${this.path} cannot be sealed: a snapshot would not keep that`);
   }
+
+  /** If the record's slot is open already, the command has replaced or removed the record, and the slot stays as it is. */
+  #thaw(): Node {
+    const node = thaw(this.#content as FrozenRecord) as Node;
+    this.#parent!.edit.open(this.#recordPosition, node);
+    this.scope.thawed(this, node);
+    this.#content = node;
+    this.#recordPosition = -1;
+    return node;
+  }
+}
+
+function kindOfContent(content: Container | FrozenRecord): ContainerKind {
+  if (content instanceof Container) return content.kind;
+  return isArrayRecord(content) ? 'array' : 'object';
 }
 
 /**

@@ -40,9 +40,13 @@ export class ValueWriter {
     this.#bytes[at] = byte;
   }
 
-  /** Writes a tag, followed by `count` as an unsigned LEB128. */
   head(tag: number, count: number): void {
     this.byte(tag);
+    this.count(count);
+  }
+
+  /** Writes an unsigned LEB128. */
+  count(count: number): void {
     let rest = count;
     for (; rest > 127; rest >>>= 7) this.byte((rest & 127) | 128);
     this.byte(rest);

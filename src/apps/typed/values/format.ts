@@ -1,6 +1,9 @@
 /** The constants and errors of the value format, which docs/internals/value-format.md describes. */
 
+/** The first byte of an encoded value, and of a state that is written as one value (stream-format.ts). */
 export const FORMAT_VERSION = 1;
+/** The first byte of a snapshot in pages (page-format.ts). */
+export const PAGED_FORMAT_VERSION = 2;
 
 export const TAG = {
   undefined: 0,
@@ -21,6 +24,8 @@ export const TAG = {
   set: 15,
   dictionary: 16,
   buffer: 17,
+  /** Only in a snapshot in pages. */
+  reference: 18,
 } as const;
 
 /** The largest size of one encoded value. A snapshot has no such limit. */
@@ -67,7 +72,7 @@ export class UnstorableValue extends TypeError {
   }
 }
 
-/** Thrown for bytes that neither `encodeValue` nor `Store.snapshot` of this version could have written. */
+/** Thrown for bytes that neither `encodeValue` nor a `Store` of this version could have written. */
 export class MalformedValue extends Error {
   override readonly name = 'MalformedValue';
 }

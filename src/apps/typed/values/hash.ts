@@ -20,6 +20,19 @@ export interface Hashed {
   low: number;
 }
 
+/** An ASCII string within encoded bytes. Hashing it in place is faster than making the string first. */
+export class AsciiText {
+  readonly bytes: Uint8Array;
+  start = 0;
+  length = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+}
+
+export type Hashable = Primitive | Hashed | AsciiText;
+
 const HIGH = 0x85eb_ca6b | 0;
 const LOW = 0xc2b2_ae35 | 0;
 const SEED = { high: 0x243f_6a88, low: 0x1319_8a2e } as const;
@@ -53,6 +66,28 @@ function hashText(type: number, text: string): void {
   last.low = low;
 }
 
+/** Computes only the low half of `hashText`, beginning with `start`. */
+function halfOfText(start: number, text: string): number {
+  const { length } = text;
+  let low = start;
+  for (let at = 0; at < length; at += 2)
+    low = mix(low, text.charCodeAt(at) | (at + 1 < length ? text.charCodeAt(at + 1) << 16 : 0), LOW);
+  return low;
+}
+
+/** Has the result of `hashText` for the string with these characters. */
+function hashAscii({ bytes, start, length }: AsciiText): void {
+  let high = mix(SEED.high, 8 * length + TYPE.string, HIGH);
+  let low = mix(SEED.low, 8 * length + TYPE.string, LOW);
+  for (let at = 0; at < length; at += 2) {
+    const word = bytes[start + at]! | (at + 1 < length ? bytes[start + at + 1]! << 16 : 0);
+    high = mix(high, word, HIGH);
+    low = mix(low, word, LOW);
+  }
+  last.high = high;
+  last.low = low;
+}
+
 function hashBytes(seed: number, bytes: Uint8Array): void {
   const { length } = bytes;
   hashWords(TYPE.bytes, seed, length);
@@ -67,20 +102,36 @@ function hashBytes(seed: number, bytes: Uint8Array): void {
   last.low = low;
 }
 
-function hashValue(value: Primitive | Hashed): void {
+function hashValue(value: Hashable): void {
   if (typeof value === 'string') hashText(TYPE.string, value);
-  else if (typeof value === 'object' && value !== null) hashWords(TYPE.object, value.high, value.low);
-  else if (typeof value === 'number' && !Number.isNaN(value)) {
+  else if (typeof value === 'object' && value !== null) {
+    if (value instanceof AsciiText) hashAscii(value);
+    else hashWords(TYPE.object, value.high, value.low);
+  } else if (typeof value === 'number' && !Number.isNaN(value)) {
     FLOAT.setFloat64(0, value);
     hashWords(TYPE.number, FLOAT.getInt32(0), FLOAT.getInt32(4));
   } else if (typeof value === 'bigint') hashText(TYPE.bigint, value.toString(16));
   else hashText(TYPE.other, String(value));
 }
 
-/** Returns the 32-bit hash of a key. A container caches this hash in the key's entry, since updates need it again. */
+/** Returns the 32-bit hash of a key. */
 export function hashOfKey(key: Primitive): number {
+  if (typeof key === 'string') return halfOfText(mix(SEED.low, 8 * key.length + TYPE.string, LOW), key);
   hashValue(key);
   return last.low;
+}
+
+/**
+ * Returns a 32-bit hash of a key that nobody can predict without `secret`. Keys that a Map treats as equal have the
+ * same hash. Unlike the other functions here, this one is no part of the stored format.
+ */
+export function secretHashOf(key: Primitive, secret: number): number {
+  if (typeof key === 'number' && !Number.isNaN(key)) {
+    FLOAT.setFloat64(0, key === 0 ? 0 : key);
+    return mix(mix(secret, FLOAT.getInt32(0), HIGH), FLOAT.getInt32(4), LOW);
+  }
+  const text = typeof key === 'string' ? key : typeof key === 'bigint' ? key.toString(16) : String(key);
+  return halfOfText(mix(secret, text.length, HIGH), text);
 }
 
 /** Mixes the hash in `last` with `word`. Adds the result to `sum` if `sign` is 1, and subtracts it if `sign` is -1. */
@@ -92,7 +143,7 @@ function addLast(sum: Hashed, sign: 1 | -1, word: number): void {
 }
 
 /** Adds the term for a key and its value to `sum`, or subtracts the term if `sign` is -1. */
-export function addValue(sum: Hashed, sign: 1 | -1, keyHash: number, value: Primitive | Hashed): void {
+export function addValue(sum: Hashed, sign: 1 | -1, keyHash: number, value: Hashable): void {
   hashValue(value);
   addLast(sum, sign, keyHash);
 }
@@ -143,11 +194,41 @@ function timesPower(factor: number, base: number, exponent: number): number {
 const HIGH_INVERSE = timesPower(1, HIGH_BASE, PRIME - 2);
 const LOW_INVERSE = timesPower(1, LOW_BASE, PRIME - 2);
 
+/** Multiplies by powers of one base. A table holds the power for each value of each of an exponent's three bytes. */
+class Powers {
+  readonly #table = new Int32Array(3 * 256);
+
+  constructor(base: number) {
+    for (let byte = 0; byte < 3; byte++) {
+      const step = timesPower(1, base, 256 ** byte);
+      for (let value = 0, power = 1; value < 256; value++, power = reduced(power * step))
+        this.#table[256 * byte + value] = power;
+    }
+  }
+
+  /** Returns factor * base ** exponent, modulo PRIME. The exponent must be below 2 ** 24, as each index is. */
+  times(factor: number, exponent: number): number {
+    const table = this.#table;
+    const product = reduced(factor * table[exponent & 255]!);
+    if (exponent < 256) return product;
+    return reduced(product * reduced(table[256 + ((exponent >> 8) & 255)]! * table[512 + (exponent >> 16)]!));
+  }
+}
+
+const HIGH_POWERS = new Powers(HIGH_BASE);
+const LOW_POWERS = new Powers(LOW_BASE);
+
 /** Adds the term for the item at `index` to the hash of an array, or subtracts the term if `sign` is -1. */
-export function addItem(sum: Hashed, sign: 1 | -1, index: number, item: Primitive | Hashed): void {
+export function addItem(sum: Hashed, sign: 1 | -1, index: number, item: Hashable): void {
   hashValue(item);
-  sum.high = reduced(sum.high + sign * timesPower(reduced(last.high), HIGH_BASE, index));
-  sum.low = reduced(sum.low + sign * timesPower(reduced(last.low), LOW_BASE, index));
+  sum.high = reduced(sum.high + sign * HIGH_POWERS.times(reduced(last.high), index));
+  sum.low = reduced(sum.low + sign * LOW_POWERS.times(reduced(last.low), index));
+}
+
+/** Adds the terms for a run of items that begins at `index`. `items` is the hash of an array of only those items. */
+export function addItems(sum: Hashed, index: number, items: Hashed): void {
+  sum.high = reduced(sum.high + HIGH_POWERS.times(items.high, index));
+  sum.low = reduced(sum.low + LOW_POWERS.times(items.low, index));
 }
 
 /**
@@ -160,7 +241,7 @@ export function shiftItems(sum: Hashed): void {
 }
 
 /** The hash of one value, as 16 hexadecimal digits. */
-export function digestOf(value: Primitive | Hashed): string {
+export function digestOf(value: Hashable): string {
   const sum = { high: 0, low: 0 };
   addValue(sum, 1, 0, value);
   return [sum.high, sum.low].map((half) => (half >>> 0).toString(16).padStart(8, '0')).join('');

@@ -4,7 +4,7 @@
  */
 
 import { isDeepStrictEqual, types } from 'node:util';
-import { UnstorableValue } from './format.ts';
+import { TAG, UnstorableValue } from './format.ts';
 
 export type Primitive = undefined | null | boolean | number | bigint | string;
 /** A dictionary is an object without a prototype. */
@@ -17,14 +17,20 @@ export type Kind = ContainerKind | 'date' | 'bytes';
  */
 const { isMap, isSet, isEqual } = { ...types, isEqual: isDeepStrictEqual };
 
+/** The kind of container for each tag that begins a container. */
+export const CONTAINER_KINDS: Readonly<Record<number, ContainerKind | undefined>> = {
+  [TAG.array]: 'array',
+  [TAG.object]: 'object',
+  [TAG.dictionary]: 'dictionary',
+  [TAG.map]: 'map',
+  [TAG.set]: 'set',
+};
+
 export const hasProperties = (kind: Kind): boolean => kind === 'object' || kind === 'dictionary';
 
 /** The deepest nesting of containers. */
 export const MAX_DEPTH = 128;
-/**
- * The most entries in one container: just under half of 2 ** 24, which is V8's limit for the keys of a Map. The value
- * store indexes a container with a Map (nodes.ts), and up to half of that Map's keys may belong to deleted entries.
- */
+/** The most entries in one container. A copy of the state has native Maps, which V8 limits to 2 ** 24 keys. */
 export const MAX_ENTRIES = 8_000_000;
 
 export const tooDeep = () =>
@@ -58,6 +64,13 @@ export function isIndex(key: string): boolean {
 }
 
 /**
+ * Whether the place of an entry depends on when it was added. That is false for an object's keys like "7". The order of
+ * such keys is therefore not hashed.
+ */
+export const isOrdered = (kind: ContainerKind, key: Primitive): boolean =>
+  !hasProperties(kind) || !isIndex(key as string);
+
+/**
  * Classifies an object. Throws for an instance of an unsupported class, or a Date or byte array with an extra property.
  */
 export function kindOf(value: object): Kind {
@@ -67,6 +80,7 @@ export function kindOf(value: object): Kind {
   if (prototype === null) return 'dictionary';
   if (prototype === Map.prototype && isMap(value)) return 'map';
   if (prototype === Set.prototype && isSet(value)) return 'set';
+  if (isDateUnderFakeTimers(prototype) && types.isDate(value)) return 'date';
   if (prototype === Date.prototype && types.isDate(value)) {
     refuseOtherProperties(value, 'date');
     return 'date';
@@ -83,6 +97,15 @@ export function kindOf(value: object): Kind {
   throw notData(
     name === 'Object' ? 'an object with a prototype of its own, or from another realm' : `an instance of ${name}`,
   );
+}
+
+/**
+ * The fake timers of Vitest and Jest replace the global `Date` with a subclass, whose instances have an extra property.
+ * A test must still be able to pass dates of both classes to a client. In a machine, `Date` is always the real class.
+ */
+function isDateUnderFakeTimers(prototype: object): boolean {
+  const real = Object.getPrototypeOf(Date.prototype);
+  return real !== Object.prototype && (prototype === Date.prototype || prototype === real);
 }
 
 /** Returns one step of a path for error messages, such as `.name`, `[3]` or `.get("A1")`. */

@@ -1,15 +1,11 @@
-/**
- * The draft of an array: the proxy through which a handler reads and changes an array in the state.
- *
- * The array's node (`List` in nodes.ts) stores each item in a slot, and has a hash over all items. A slot is *opened*
- * before it may change: its old value is saved for an undo, and is subtracted from the hash. When the command succeeds,
- * each open slot is *settled*: its final value is stored and added to the hash. See draft.ts.
- */
+/** The draft (draft.ts) of an array: the proxy through which a handler reads and changes an array in the state. */
+
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
-import { addItem, shiftItems } from './hash.ts';
-import { hole, isIndex, MAX_ENTRIES, stepTo, strayProperty, tooMany } from './kinds.ts';
-import { DRAFT, type List, type Stored } from './nodes.ts';
+import { isIndex, MAX_ENTRIES, strayProperty, tooMany } from './kinds.ts';
+import { NOTED_ENTRIES } from './largest-container.ts';
+import { DRAFT, List } from './nodes.ts';
+import type { ArrayRecord } from './records.ts';
 
 const TARGET = emptyTarget([]);
 
@@ -28,26 +24,15 @@ export class ListDraft extends Draft<List> {
     return draft?.proxy === this ? draft.#shift() : Array.prototype.shift.call(this);
   });
 
-  /** `node.head` (the slot of the first item) and `node.slots.length` at the time when the draft was made. */
-  readonly #oldHead: number;
-  readonly #oldEnd: number;
-  /**
-   * The old value of each open slot below `#oldEnd`. The slots from `#oldEnd` on are new: they count as open, but have
-   * no old value.
-   */
-  #opened: Map<number, Stored> | undefined;
-
-  constructor(scope: Scope, node: List, parent: Draft | undefined, key: unknown) {
-    super(TARGET, scope, node, parent, key);
-    this.#oldHead = node.head;
-    this.#oldEnd = node.slots.length;
+  constructor(scope: Scope, content: List | ArrayRecord, parent?: Draft, key?: unknown, position?: number) {
+    super(TARGET, scope, content, parent, key, position);
   }
 
   get(_target: object, key: string | symbol): unknown {
-    const { node } = this;
-    if (key === 'length') return node.size;
+    const content = this.#content;
+    if (key === 'length') return content instanceof List ? content.size : content.length;
     const index = indexOf(key);
-    if (index !== undefined) return this.#read(index);
+    if (index !== undefined) return this.#item(content, index);
     if (key === 'shift') return ListDraft.#shiftMethod;
     return key === DRAFT ? this : Reflect.get(Array.prototype, key, this.proxy);
   }
@@ -60,12 +45,14 @@ export class ListDraft extends Draft<List> {
     const length = index === undefined ? Number(value) : index + 1;
     if (length >>> 0 !== length) throw new RangeError('Invalid array length');
     if (length > MAX_ENTRIES) throw UnstorableValue.under(this.path, tooMany());
+    const { edit } = this;
     if (index === undefined) {
-      for (let at = head + length; at < slots.length; at++) this.#open(at);
+      for (let at = head + length; at < slots.length; at++) edit.open(at);
       slots.length = head + length;
     } else {
       const admitted = this.admit(index, value);
-      this.#open(head + index);
+      if (length % NOTED_ENTRIES === 0) this.scope.willGrow(this);
+      edit.open(head + index);
       slots[head + index] = admitted;
     }
     return true;
@@ -75,79 +62,43 @@ export class ListDraft extends Draft<List> {
     const { slots, head } = this.writableNode;
     const index = indexOf(key);
     if (index === undefined) return key !== 'length';
-    this.#open(head + index);
+    this.edit.open(head + index);
     return delete slots[head + index];
   }
 
   has(_target: object, key: string | symbol): boolean {
-    const { slots, head } = this.node;
+    const content = this.#content;
     const index = indexOf(key);
-    return index === undefined ? key in Array.prototype : head + index in slots;
+    if (index === undefined) return key in Array.prototype;
+    return content instanceof List ? content.head + index in content.slots : index < content.length;
   }
 
   ownKeys(): string[] {
-    const { slots, head } = this.node;
-    return [...Object.keys(slots.slice(head)), 'length'];
+    const content = this.#content;
+    return [...Object.keys(content instanceof List ? content.slots.slice(content.head) : content), 'length'];
   }
 
   getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    if (key === 'length') return { value: this.node.size, writable: true };
+    if (key === 'length') return { value: this.get(target, key), writable: true };
     return indexOf(key) !== undefined && this.has(target, key) ? dataProperty(this.get(target, key)) : undefined;
   }
 
-  settle(depth: number): void {
-    const { slots, head } = this.node;
-    for (const at of this.#opened?.keys() ?? []) if (at >= head && at < slots.length) this.#settleSlot(at, depth);
-    for (let at = Math.max(head, this.#oldEnd); at < slots.length; at++) this.#settleSlot(at, depth);
+  get #content(): List | ArrayRecord {
+    return this.content as List | ArrayRecord;
   }
 
-  override release(committed: boolean): void {
-    const { node } = this;
-    if (committed) node.compact();
-    else {
-      node.head = this.#oldHead;
-      node.slots.length = this.#oldEnd;
-      for (const [at, value] of this.#opened ?? []) node.slots[at] = value;
-    }
-    super.release(committed);
-  }
-
-  #read(index: number): unknown {
-    const { slots, head } = this.node;
-    const value = slots[head + index];
-    if (typeof value !== 'object' || value === null) return value;
-    if (this.scope.writable) this.#open(head + index);
-    return this.scope.lend(value, this, index);
+  #item(content: List | ArrayRecord, index: number): unknown {
+    if (content instanceof List) return this.read(content, content.head + index);
+    const item = content[index];
+    return typeof item === 'object' && item !== null ? this.scope.lendRecord(item, this, index, index) : item;
   }
 
   #shift(): unknown {
     const node = this.writableNode;
     if (node.size === 0) return undefined;
-    const first = this.#read(0);
-    this.#open(node.head);
-    node.slots[node.head++] = undefined;
-    shiftItems(node);
+    const first = this.read(node, node.head);
+    this.edit.open(node.head);
+    node.shift();
     return first;
-  }
-
-  #settleSlot(at: number, depth: number): void {
-    const { node } = this;
-    try {
-      if (!(at in node.slots)) throw hole();
-      const value = this.scope.settle(node.slots[at], depth + 1);
-      node.slots[at] = value;
-      addItem(node, 1, at - node.head, value);
-    } catch (error) {
-      throw UnstorableValue.under(stepTo('array', at - node.head), error);
-    }
-  }
-
-  #open(at: number): void {
-    if (at >= this.#oldEnd || this.#opened?.has(at)) return;
-    const { node } = this;
-    const value = node.slots[at] as Stored;
-    this.#opened ??= new Map();
-    this.#opened.set(at, value);
-    addItem(node, -1, at - node.head, value);
   }
 }

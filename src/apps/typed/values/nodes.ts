@@ -1,33 +1,57 @@
 /**
- * The nodes of the tree in which a `Store` keeps the state of a typed machine. A `List` is an array, a `Table` is an
- * object, Map or Set, and a `Leaf` is a Date or byte array. A slot is a place in a list or table that holds one value.
+ * The nodes of the tree in which a `Store` keeps the state of a typed machine. A `List` is an array, a `Table`
+ * (table.ts) is an object, Map or Set, and a `Leaf` is a Date or byte array. Lists and tables are *containers*.
+ *
+ * A container keeps its values in an array of *slots*, in the order of its entries. The index of a slot is its
+ * *position*. A removed entry leaves its slot unused, so no position changes during a transaction, which is the run of
+ * one command. The slots of a large container are divided into pages (pages.ts).
  *
  * The user's code never holds a node, only a draft of it (draft.ts). Each node carries the 64-bit hash of its content
- * in the fields `high` and `low`. Lists and tables are containers. A container's hash is a sum with one addend, or
- * "term", for each entry (hash.ts). When an entry changes, its old term is subtracted and its new term is added, which
- * takes constant time.
- *
- * A transaction is the run of one command. In this file, "commit" means that the transaction's changes are kept, and
- * "rollback" means that they are undone because the command has thrown.
+ * in the fields `high` and `low`. A container's hash is a sum with one addend, or "term", for each entry (hash.ts).
+ * When an entry changes, its old term is subtracted and its new term is added, which takes constant time. The
+ * container's weight (tally.ts) is kept up to date in the same way.
  */
 
+import { assert } from '../../../core/assert.ts';
 import { TAG } from './format.ts';
-import { addBytes, addItem, addOrder, addValue, type Hashed, hashOfKey } from './hash.ts';
-import { type ContainerKind, hasProperties, isIndex, type Primitive } from './kinds.ts';
+import { addBytes, addItem, addValue, shiftItems } from './hash.ts';
+import type { ContainerKind, Primitive } from './kinds.ts';
+import { DECODED_IN_TIME, ENCODED, Pages } from './pages.ts';
+import {
+  type ArrayRecord,
+  type FrozenRecord,
+  freezeRecord,
+  MAX_RECORD_WEIGHT,
+  tallyOf,
+  weightOfRecord,
+} from './records.ts';
+import { BASE_WEIGHT, emptyHashOf, LARGE_WEIGHT, outerWeightOf, type Tallied, weightOf } from './tally.ts';
+
+/** A value that carries its hash, or needs none. */
+export type Settled = Primitive | Leaf | Container;
 
 /**
  * What a slot holds between transactions. During a transaction, a slot may also hold a plain object that the command
  * has assigned. The commit converts that object into nodes.
  */
-export type Stored = Primitive | Leaf | List | Table;
+export type Stored = Settled | FrozenRecord;
 
 /** Reading this property of a draft's proxy returns the `Draft` behind it. */
 export const DRAFT = Symbol('draft');
 
+export const isNode = (value: unknown): value is Container | Leaf =>
+  value instanceof Container || value instanceof Leaf;
+
+export const isRecord = (value: Stored): value is FrozenRecord =>
+  typeof value === 'object' && value !== null && !isNode(value);
+
+/** Returns `value` in a form that has a hash and a weight. */
+export const tallied = (value: Stored): Primitive | Tallied => (isRecord(value) ? tallyOf(value) : value);
+
 /**
  * A Date or byte array. A leaf is immutable: a command gets a copy, and the commit checks whether the copy was changed.
  */
-export class Leaf implements Hashed {
+export class Leaf implements Tallied {
   high = 0;
   low = 0;
   readonly value: Date | Uint8Array;
@@ -38,6 +62,10 @@ export class Leaf implements Hashed {
     this.value = copyOf(value);
     if (this.value instanceof Uint8Array) addBytes(this, Buffer.isBuffer(value) ? TAG.buffer : TAG.bytes, this.value);
     else addValue(this, 1, TAG.date, this.value.getTime());
+  }
+
+  get outerWeight(): number {
+    return BASE_WEIGHT + (this.value instanceof Uint8Array ? this.value.length : 0);
   }
 
   get changed(): boolean {
@@ -55,10 +83,17 @@ export function copyOf(value: Date | Uint8Array): Date | Uint8Array {
   return Buffer.isBuffer(value) ? Buffer.from(bytes.buffer) : bytes;
 }
 
-export abstract class Container implements Hashed {
-  high = 0;
-  low = 0;
+export abstract class Container implements Tallied {
   readonly kind: ContainerKind;
+  high = 0;
+  low: number;
+  weight = BASE_WEIGHT;
+  /** Read a slot with `valueAt`, because its page may still be encoded. An unused slot holds undefined. */
+  slots: unknown[];
+  /** Between transactions, a container has pages if and only if it is large. */
+  pages: Pages | undefined = undefined;
+  /** Whether small values are kept as records (records.ts). That is so in a large container, and everywhere below it. */
+  keepsRecords = false;
   /**
    * The position of this node's draft in the transaction's list of drafts. It may be left over from an earlier
    * transaction. A direct reference would be slower: a reference from a long-lived node to a short-lived draft costs
@@ -66,197 +101,196 @@ export abstract class Container implements Hashed {
    */
   draftIndex = 0;
 
-  constructor(kind: ContainerKind) {
+  constructor(kind: ContainerKind, slots: unknown[]) {
     this.kind = kind;
+    this.low = emptyHashOf(kind);
+    this.slots = slots;
   }
 
+  /** The number of entries. */
   abstract get size(): number;
-  /** Adds an entry to a container that is being built. */
-  abstract append(key: Primitive, value: Stored): void;
+  /** Whether the slot at `position` belongs to an entry. */
+  abstract isUsed(position: number): boolean;
+  /** The key of an entry. The key of an array's item is its index. */
+  abstract keyAt(position: number): Primitive;
+  /** Returns the position of the entry with this key, or -1. */
+  abstract find(key: unknown): number;
+  /** Yields the positions of the entries, in the order in which JavaScript lists the entries. */
+  abstract positions(): Iterable<number>;
+  /** Adds an entry with an empty slot, and returns its position. The hash lacks its term until `store` is called. */
+  abstract add(key: Primitive): number;
+  /**
+   * Adds the entries of a page that stays encoded, without their terms. `keys` is empty for an array. Returns false if
+   * a key occurs twice, and the container is then unusable.
+   */
+  abstract addEncoded(count: number, keys: readonly Primitive[]): boolean;
+  /** Puts the decoded keys and values of a page into the slots from `start` on. */
+  abstract fill(start: number, keys: readonly Primitive[], values: readonly unknown[]): void;
+  protected abstract addToHash(sign: 1 | -1, position: number, value: Primitive | Tallied): void;
+  protected abstract keyWeightAt(position: number): number;
+  /** Removes the unused slots, which changes the positions. */
+  protected abstract dropUnusedSlots(): void;
+  /** Returns a record with the entries of this small container, or undefined if a record cannot have such keys. */
+  protected abstract makeRecord(): FrozenRecord | undefined;
+
+  get outerWeight(): number {
+    return outerWeightOf(this.weight);
+  }
+
+  valueAt(position: number): unknown {
+    const value = this.slots[position];
+    if (typeof value !== 'symbol') return value;
+    this.pages?.decodeAt(position);
+    assert(this.slots[position] !== ENCODED, DECODED_IN_TIME);
+    return this.slots[position];
+  }
+
+  /** The weight of the entry at `position`, between transactions. */
+  weightAt(position: number): number {
+    const value = this.valueAt(position) as Stored;
+    return this.keyWeightAt(position) + (isNode(value) ? value.outerWeight : weightOfRecord(value));
+  }
+
+  /**
+   * Adds the term of an entry to the hash and the weight, or subtracts the term if `sign` is -1. An entry's term is
+   * always subtracted before the entry or anything below it changes. So this is where its page learns of the change.
+   */
+  addTerm(sign: 1 | -1, position: number, value: Primitive | Tallied): void {
+    const page = this.pages?.willChange(position);
+    const weight = sign * (this.keyWeightAt(position) + weightOf(value));
+    this.addToHash(sign, position, value);
+    this.weight += weight;
+    if (page !== undefined) page.weight += weight;
+  }
+
+  /** Puts `value` into a slot whose term is missing, and adds the term. */
+  store(position: number, value: Settled): void {
+    this.addTerm(1, position, value);
+    this.slots[position] = this.keepsRecords && value instanceof Container ? value.compacted() : value;
+  }
+
+  /** Adds an entry to a container that is being built. Call `seal` after the last entry. */
+  append(key: Primitive, value: Settled): void {
+    this.store(this.add(key), value);
+    if (this.weight >= LARGE_WEIGHT) this.#keepRecords();
+  }
+
+  /** Completes a container that has been built. */
+  seal(): void {
+    // An array that has grown by `push` has spare room, which would be most of the memory of a small container.
+    this.slots = this.slots.slice();
+    this.tidy();
+  }
+
+  /** Adapts the pages to the changes of a transaction that has committed, and frees unused slots once they are many. */
+  tidy(): void {
+    if (this.weight >= LARGE_WEIGHT) {
+      this.#keepRecords();
+      if (this.pages === undefined) this.pages = Pages.divide(this);
+      else this.pages.commit();
+    } else if (this.pages !== undefined) {
+      this.pages.dissolve();
+      // The slots and keys of a container without pages are read directly.
+      assert(!this.slots.includes(ENCODED), DECODED_IN_TIME);
+      this.pages = undefined;
+    }
+    if (this.slots.length > 2 * this.size) this.dropUnusedSlots();
+  }
+
+  /** Returns what stands for this node inside a large container: a record if possible, and otherwise the node. */
+  compacted(): Container | FrozenRecord {
+    this.#keepRecords();
+    if (this.weight > MAX_RECORD_WEIGHT) return this;
+    // A container that the running transaction has made small keeps its pages until `tidy`, and some may be encoded.
+    if (this.pages !== undefined) for (const page of this.pages.list) this.pages.decode(page);
+    return this.#holdsNode ? this : (this.makeRecord() ?? this);
+  }
+
+  get #holdsNode(): boolean {
+    const { slots } = this;
+    for (let position = 0; position < slots.length; position++) {
+      const value = slots[position];
+      assert(typeof value !== 'symbol', DECODED_IN_TIME);
+      if (typeof value === 'object' && isNode(value)) return true;
+    }
+    return false;
+  }
+
+  #keepRecords(): void {
+    if (this.keepsRecords) return;
+    const { slots } = this;
+    for (let position = 0; position < slots.length; position++) {
+      const value = slots[position];
+      if (value instanceof Container) slots[position] = value.compacted();
+    }
+    this.keepsRecords = true;
+  }
 }
 
 /** An array. */
 export class List extends Container {
-  readonly slots: unknown[] = [];
-  /** The slot of the first item. `shift` only advances this index, so it takes constant time even for a long array. */
+  /** The position of the first item. `shift` only advances it, and so takes constant time even for a long array. */
   head = 0;
 
-  constructor() {
-    super('array');
+  constructor(items: unknown[] = []) {
+    super('array', items);
   }
 
   get size(): number {
     return this.slots.length - this.head;
   }
 
-  *values(): Generator<unknown> {
-    for (let at = this.head; at < this.slots.length; at++) yield this.slots[at];
+  isUsed(position: number): boolean {
+    return position >= this.head && position < this.slots.length;
   }
 
-  /** Frees the unused slots before `head`, once they outnumber the items. */
-  compact(): void {
-    if (this.head <= this.size) return;
-    this.slots.splice(0, this.head);
+  keyAt(position: number): number {
+    return position - this.head;
+  }
+
+  find(index: unknown): number {
+    return typeof index === 'number' && index >= 0 && index < this.size ? this.head + index : -1;
+  }
+
+  *positions(): Generator<number> {
+    for (let position = this.head; position < this.slots.length; position++) yield position;
+  }
+
+  add(): number {
+    return this.slots.push(undefined) - 1;
+  }
+
+  addEncoded(count: number): boolean {
+    for (let left = count; left > 0; left--) this.slots.push(ENCODED);
+    return true;
+  }
+
+  fill(start: number, _keys: readonly Primitive[], values: readonly unknown[]): void {
+    for (let offset = 0; offset < values.length; offset++) this.slots[start + offset] = values[offset];
+  }
+
+  /** Removes the first item, whose term must have been subtracted. */
+  shift(): void {
+    shiftItems(this);
+    this.slots[this.head++] = undefined;
+  }
+
+  protected addToHash(sign: 1 | -1, position: number, value: Primitive | Tallied): void {
+    addItem(this, sign, position - this.head, value);
+  }
+
+  protected keyWeightAt(): number {
+    return 0;
+  }
+
+  protected dropUnusedSlots(): void {
+    const { head } = this;
+    this.pages?.move((position) => Math.max(0, position - head));
+    this.slots.splice(0, head);
     this.head = 0;
   }
 
-  append(_index: Primitive, value: Stored): void {
-    addItem(this, 1, this.size, value);
-    this.slots.push(value);
-  }
-}
-
-/**
- * One entry of a `Table`. Entries are object literals and not class instances, for speed. V8 notices when the objects
- * that one literal creates are long-lived, and then allocates them directly in the old generation.
- */
-export interface Entry {
-  readonly key: Primitive;
-  readonly keyHash: number;
-  value: unknown;
-  previous: Entry | undefined;
-  next: Entry | undefined;
-  /** Whether the entry is in its table's list. It is false for a deleted entry. */
-  linked: boolean;
-  /**
-   * True while the hash of the table lacks the term for this entry's value, because the running transaction is changing
-   * the entry. The commit adds the term for the new value.
-   */
-  open: boolean;
-}
-
-/** A table of up to this size is searched linearly. Most objects are this small, and so need no memory for an index. */
-const MAX_WITHOUT_INDEX = 8;
-
-/**
- * An object, Map or Set. The entries form a doubly linked list, so that a rollback can put a deleted entry back in its
- * old place. A native Map cannot do that. The hash also covers the order, with a term for each pair of neighbours.
- */
-export class Table extends Container {
-  first: Entry | undefined = undefined;
-  #last: Entry | undefined = undefined;
-  #size = 0;
-  /**
-   * The entries by key, for larger tables. A deleted key stays here with the value undefined. Once such keys are the
-   * majority, the index is rebuilt without them. Keeping them avoids a slow case in V8, where deleting and adding the
-   * same key of a Map again and again takes time in proportion to the size of the Map.
-   */
-  #index: Map<unknown, Entry | undefined> | undefined = undefined;
-
-  constructor(kind: ContainerKind) {
-    super(kind);
-    // Give each kind of empty container a different hash. An empty array has the hash 0.
-    this.low = -TAG[kind];
-  }
-
-  get size(): number {
-    return this.#size;
-  }
-
-  find(key: unknown): Entry | undefined {
-    if (this.#index !== undefined) return this.#index.get(key);
-    const isNan = Number.isNaN(key);
-    let entry = this.first;
-    while (entry !== undefined && entry.key !== key && !(isNan && Number.isNaN(entry.key))) entry = entry.next;
-    return entry;
-  }
-
-  append(key: Primitive, value: Stored): void {
-    const entry = this.entryFor(key, value);
-    this.link(entry);
-    addValue(this, 1, entry.keyHash, value);
-  }
-
-  /** Creates an entry that is ready for `link`. The caller must add the term for its value to the hash. */
-  entryFor(key: Primitive, value: unknown): Entry {
-    const entry: Entry = {
-      key,
-      keyHash: hashOfKey(key),
-      value,
-      previous: undefined,
-      next: undefined,
-      linked: false,
-      open: false,
-    };
-    if (this.#isOrdered(entry)) entry.previous = this.#last;
-    else entry.next = this.first;
-    return entry;
-  }
-
-  /**
-   * Inserts an entry between its `previous` and `next`.
-   *
-   * A stack overflow must not leave the entry half linked: a rollback can restore the hash, but cannot repair the list.
-   * So this method calls `#hashOrder` first. That call needs the most stack, so it overflows before the list changes.
-   */
-  link(entry: Entry): void {
-    this.#hashOrder(entry, 1);
-    this.#join(entry.previous, entry);
-    this.#join(entry, entry.next);
-    entry.linked = true;
-    this.#size++;
-    if (this.#index !== undefined) this.#index.set(entry.key, entry);
-    else if (this.#size > MAX_WITHOUT_INDEX) this.#buildIndex();
-  }
-
-  /** Removes an entry from the list. The entry keeps its `previous` and `next`, which `link` and `after` need. */
-  unlink(entry: Entry): void {
-    this.#hashOrder(entry, -1);
-    this.#join(entry.previous, entry.next);
-    entry.linked = false;
-    this.#size--;
-    if (this.#index === undefined) return;
-    this.#index.set(entry.key, undefined);
-    if (this.#index.size > 2 * this.#size + MAX_WITHOUT_INDEX) this.#buildIndex();
-  }
-
-  /**
-   * Returns the entry that an iterator visits after `entry`, even if `entry` was deleted since. If `entry` is
-   * undefined, returns the first entry.
-   */
-  after(entry: Entry | undefined): Entry | undefined {
-    let seen = entry;
-    while (seen !== undefined && !seen.linked) seen = seen.previous;
-    return seen === undefined ? this.first : seen.next;
-  }
-
-  /** The entries in the order in which JavaScript lists them. */
-  *entries(): Generator<Entry> {
-    const indexes: Entry[] = [];
-    let entry = this.first;
-    for (; entry !== undefined && !this.#isOrdered(entry); entry = entry.next) indexes.push(entry);
-    if (indexes.length > 0) yield* indexes.sort((left, right) => Number(left.key) - Number(right.key));
-    for (; entry !== undefined; entry = entry.next) yield entry;
-  }
-
-  /**
-   * Whether the entry's place depends on when it was added. That is false for an object's keys like "7", which
-   * JavaScript always lists first and in ascending order. Such entries are kept at the front, and their order is not
-   * hashed.
-   */
-  #isOrdered(entry: Entry): boolean {
-    return !hasProperties(this.kind) || !isIndex(entry.key as string);
-  }
-
-  #join(left: Entry | undefined, right: Entry | undefined): void {
-    if (left === undefined) this.first = right;
-    else left.next = right;
-    if (right === undefined) this.#last = left;
-    else right.previous = left;
-  }
-
-  #hashOrder(entry: Entry, sign: 1 | -1): void {
-    if (!this.#isOrdered(entry)) return;
-    const { previous, next } = entry;
-    if (next !== undefined) addOrder(this, sign, entry.keyHash, next.keyHash);
-    if (previous === undefined || !this.#isOrdered(previous)) return;
-    addOrder(this, sign, previous.keyHash, entry.keyHash);
-    if (next !== undefined) addOrder(this, sign === 1 ? -1 : 1, previous.keyHash, next.keyHash);
-  }
-
-  #buildIndex(): void {
-    const index = new Map<unknown, Entry>();
-    for (let entry = this.first; entry !== undefined; entry = entry.next) index.set(entry.key, entry);
-    this.#index = index;
+  protected makeRecord(): ArrayRecord {
+    return freezeRecord(this.slots.slice(this.head)) as ArrayRecord;
   }
 }

@@ -9,19 +9,31 @@
  * transaction (transaction.ts), and sees the nodes through proxies called drafts (draft.ts, list-draft.ts and
  * table-drafts.ts). At the commit, the objects that the handler has put into the state are copied into nodes
  * (build.ts). kinds.ts defines which values may be stored. encode.ts and decode.ts convert them to and from bytes.
+ *
+ * A large container is treated in two special ways, so that a large state costs no more than the work that is done:
+ * - Its entries are divided into pages (pages.ts). A snapshot is taken page by page while commands go on, and encodes
+ *   only the pages that have changed (freeze.ts). After a restore, a page is decoded when it is first used (restore.ts).
+ * - The small objects in it are kept as frozen, ordinary objects called records (records.ts).
  */
-import { copy } from './build.ts';
-import { ValueReader } from './decode.ts';
-import { ValueWriter } from './encode.ts';
-import { FORMAT_VERSION, MalformedValue, TAG, UnstorableValue } from './format.ts';
+
+import type { FullestOwner } from '../../../base/alarms/fullest.ts';
+import { assert } from '../../../core/assert.ts';
+import type { FrozenState } from '../../../node/machine/frozen-state.ts';
+import { copyState } from './build.ts';
+import { PAGED_FORMAT_VERSION, UnstorableValue } from './format.ts';
+import { Freezer } from './freeze.ts';
 import { digestOf } from './hash.ts';
-import type { Primitive } from './kinds.ts';
-import { Container, Leaf, List, type Stored, type Table } from './nodes.ts';
+import { encodedHeapBytes, largeContainersIn } from './large-containers.ts';
+import { LargestContainer } from './largest-container.ts';
+import type { Settled } from './nodes.ts';
+import type { Progressed } from './progress.ts';
+import { restorePages } from './restore.ts';
+import { plainCopyOf, restoreStream, writeStream } from './stream-format.ts';
 import { Transaction } from './transaction.ts';
 
-function asRoot(state: unknown, transaction?: Transaction): Stored {
+function asRoot(state: unknown, transaction?: Transaction, progressed?: Progressed): Settled {
   try {
-    return transaction === undefined ? copy(state, 0) : transaction.settle(state, 0);
+    return transaction === undefined ? copyState(state, progressed) : transaction.settle(state, 0);
   } catch (error) {
     throw UnstorableValue.under('state', error);
   }
@@ -32,7 +44,7 @@ function asRoot(state: unknown, transaction?: Transaction): Stored {
  * comes from arithmetic on a missing field.
  */
 class Rehearsal extends Transaction {
-  override settle(value: unknown, depth: number): Stored {
+  override settle(value: unknown, depth: number): Settled {
     if (Number.isNaN(value)) throw new UnstorableValue('becomes NaN');
     return super.settle(value, depth);
   }
@@ -44,21 +56,32 @@ class Rehearsal extends Transaction {
  * would behave differently from the original.
  */
 export class Store<State = unknown> {
-  #root: Stored;
+  #root: Settled;
   #busy = false;
   #commits = 0;
+  readonly #largest = new LargestContainer(() => this.#root);
+  /** The transaction of the running `transact` or `rehearse`. */
+  #changing: Transaction | null = null;
+  #freezer: Freezer | null = null;
+  /** False if no page is encoded. Only a restore makes encoded pages. */
+  #mayHaveEncodedPages = false;
 
   /** Copies `initial`. Throws `UnstorableValue` if it is not plain data. */
-  constructor(initial: State) {
-    this.#root = asRoot(initial);
+  constructor(initial: State, progressed?: Progressed) {
+    this.#root = asRoot(initial, undefined, progressed);
   }
 
-  /** Rebuilds a store from the pieces that `snapshot()` yielded. Throws `MalformedValue` for any other bytes. */
+  /**
+   * Rebuilds a store from the pieces of `freeze()` or `snapshot()`, and reads `pieces` to their end. Throws
+   * `MalformedValue` for any other bytes.
+   */
   static restore<State = unknown>(pieces: Iterable<Uint8Array>): Store<State> {
-    const { state, digest } = readSnapshot(pieces, 'stored');
+    const rest = pieces[Symbol.iterator]();
+    const first: Uint8Array = rest.next().value ?? new Uint8Array();
+    const isPaged = first[0] === PAGED_FORMAT_VERSION;
     const store = new Store(undefined as State);
-    store.#root = state as Stored;
-    if (store.digest() !== digest) throw new MalformedValue('the content of the snapshot does not match its digest');
+    store.#root = isPaged ? restorePages(first, rest) : restoreStream(first, rest);
+    store.#mayHaveEncodedPages = isPaged;
     return store;
   }
 
@@ -68,7 +91,7 @@ export class Store<State = unknown> {
    * `change` ends. So to return a part of the state, `change` must encode that part and return the bytes.
    */
   transact<Result>(change: (state: State) => Result): Result {
-    return this.#change(new Transaction(true), change, true);
+    return this.#change(new Transaction(true, this.#largest), change, true);
   }
 
   /** Like `transact`, but always undoes the changes. It also throws if `change` stores NaN. */
@@ -90,9 +113,18 @@ export class Store<State = unknown> {
     }
   }
 
-  /** Returns a copy of the whole state as ordinary objects, for code that rebuilds the state, such as a migration. */
-  copy(): State {
-    return readSnapshot(this.snapshot(), 'value').state as State;
+  /** Returns the node or record behind a draft of the running `transact`, or undefined if `proxy` is no such draft. */
+  contentBehind(proxy: object): object | undefined {
+    return this.#changing?.contentBehind(proxy);
+  }
+
+  /**
+   * Returns a copy of the whole state as ordinary objects, for code that rebuilds the state, such as a migration.
+   * `progressed` is called once for each piece of `snapshot()`.
+   */
+  copy(progressed?: Progressed): State {
+    this.#refuseIfBusy();
+    return plainCopyOf(this.#root, progressed) as State;
   }
 
   /**
@@ -104,20 +136,46 @@ export class Store<State = unknown> {
     return digestOf(this.#root);
   }
 
+  /** Returns the path and the size of the container with the most entries. Null if all containers are small. */
+  largestContainer(): FullestOwner | null {
+    this.#refuseIfBusy();
+    return this.#largest.find();
+  }
+
+  /** Estimates by how many bytes the heap will grow when the rest of a restored state is decoded. */
+  deferredHeapBytes(): number {
+    this.#refuseIfBusy();
+    const bytes = this.#mayHaveEncodedPages ? encodedHeapBytes(largeContainersIn(this.#root)) : 0;
+    this.#mayHaveEncodedPages = bytes > 0;
+    return bytes;
+  }
+
   /**
-   * Yields the state in pieces of about 256 KiB. During the iteration, `view` may be called, but `transact` must not.
+   * Yields the state as one encoded value, in pieces of about 256 KiB. Equal states yield equal bytes. During the
+   * iteration, `view` may be called, but `transact` must not.
    */
   *snapshot(): Generator<Uint8Array> {
     this.#refuseIfBusy();
     const commits = this.#commits;
-    for (const piece of writeSnapshot(this.#root)) {
+    for (const piece of writeStream(this.#root)) {
       yield piece;
-      if (this.#commits !== commits) throw new Error('the state was changed while its snapshot was being taken');
+      assert(this.#commits === commits, 'the state is not changed while its snapshot is being taken');
     }
+  }
+
+  /**
+   * Returns the state of this moment, for a snapshot that is written while commands go on. `restore` accepts the bytes
+   * of its pieces. Each piece but the first is a page, and is the same object in each snapshot until the page changes.
+   */
+  freeze(): FrozenState {
+    this.#refuseIfBusy();
+    this.#freezer ??= new Freezer();
+    return this.#freezer.freeze(this.#root);
   }
 
   #change<Result>(transaction: Transaction, change: (state: State) => Result, keeps: boolean): Result {
     this.#begin();
+    this.#changing = transaction;
     let committed = false;
     try {
       const result = change(transaction.lend(this.#root) as State);
@@ -129,6 +187,7 @@ export class Store<State = unknown> {
       return result;
     } finally {
       this.#busy = false;
+      this.#changing = null;
       transaction.end(committed);
     }
   }
@@ -141,42 +200,4 @@ export class Store<State = unknown> {
   #refuseIfBusy(): void {
     if (this.#busy) throw new Error('the store is in a transaction or view, and these cannot be nested');
   }
-}
-
-/** A piece of a snapshot ends as soon as it has this size. A single string or byte array is never split. */
-const PIECE_BYTES = 256 * 1024;
-
-function* keysAndValues(table: Table): Generator<unknown> {
-  for (const entry of table.entries()) {
-    yield entry.key;
-    if (table.kind !== 'set') yield entry.value;
-  }
-}
-
-/** Yields the pieces of a snapshot: the format's version, the state in the value format, and the digest as a string. */
-function* writeSnapshot(root: Stored): Generator<Uint8Array> {
-  const writer = new ValueWriter(Infinity);
-  writer.byte(FORMAT_VERSION);
-  const pending: Iterator<unknown>[] = [[root, digestOf(root)].values()];
-  while (pending.length > 0) {
-    const { done, value } = pending.at(-1)!.next();
-    if (done) pending.pop();
-    else if (value instanceof Container) {
-      writer.head(TAG[value.kind], value.size);
-      pending.push(value instanceof List ? value.values() : keysAndValues(value as Table));
-    } else if (value instanceof Leaf) writer.leaf(value.value);
-    else writer.primitive(value as Primitive);
-    if (writer.length >= PIECE_BYTES) yield writer.take();
-  }
-  if (writer.length > 0) yield writer.take();
-}
-
-function readSnapshot(pieces: Iterable<Uint8Array>, as: 'value' | 'stored'): { state: unknown; digest: string } {
-  const reader = new ValueReader(new Uint8Array(), Infinity, pieces[Symbol.iterator]());
-  reader.version();
-  const state = reader[as]();
-  const digest = reader.value();
-  reader.end();
-  if (typeof digest !== 'string') throw new MalformedValue('the snapshot does not end with a digest');
-  return { state, digest };
 }

@@ -1,103 +1,57 @@
 /**
- * The drafts of objects, Maps and Sets: the proxies through which a handler reads and changes such containers in the
- * state. An "entry" here is one property of an object, or one element of a Map or Set.
- *
- * Each container has a hash, which is a sum with one addend for each entry. Before an entry can change, the draft
- * "opens" it: it saves the old value for an undo, and subtracts the entry's addend from the hash. When the command
- * succeeds, the draft "settles" each open entry: it stores the final value, and adds the new addend. See draft.ts.
+ * The drafts (draft.ts) of objects, Maps and Sets: the proxies through which a handler reads and changes such
+ * containers in the state. An "entry" here is one property of an object, or one element of a Map or Set.
  */
 
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
-import { addValue } from './hash.ts';
-import { checkedKey, isLock, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
-import { DRAFT, type Entry, type Stored, type Table } from './nodes.ts';
+import {
+  type ContainerKind,
+  checkedKey,
+  isLock,
+  MAX_ENTRIES,
+  type Primitive,
+  stepTo,
+  strayProperty,
+  tooMany,
+} from './kinds.ts';
+import { NOTED_ENTRIES } from './largest-container.ts';
+import { DRAFT } from './nodes.ts';
+import type { ObjectRecord } from './records.ts';
+import { Table } from './table.ts';
 
 const TARGET = emptyTarget({});
 const DICTIONARY_TARGET = emptyTarget(Object.create(null));
 
-/** One element in a linked list of the entries that a draft has opened. */
-interface Opened {
-  readonly entry: Entry;
-  /** The entry's value before it was opened. It is restored if the command is undone. */
-  readonly before: unknown;
-  readonly earlier: Opened | undefined;
-}
-
 abstract class TableDraft extends Draft<Table> {
-  /**
-   * The opened entries, newest first. Most drafts open only one or two entries, and a linked list of that length takes
-   * less memory than an array.
-   */
-  #opened: Opened | undefined = undefined;
-
-  constructor(scope: Scope, node: Table, parent: Draft | undefined, key: unknown) {
-    super(node.kind === 'dictionary' ? DICTIONARY_TARGET : TARGET, scope, node, parent, key);
+  constructor(scope: Scope, content: Table | ObjectRecord, parent?: Draft, key?: unknown, position?: number) {
+    const isDictionary = content instanceof Table && content.kind === 'dictionary';
+    super(isDictionary ? DICTIONARY_TARGET : TARGET, scope, content, parent, key, position);
   }
 
-  read(entry: Entry | undefined): unknown {
-    const value = entry?.value;
-    if (typeof value !== 'object' || value === null) return value;
-    if (this.scope.writable) this.#open(entry!);
-    return this.scope.lend(value, this, entry!.key);
+  lookUp(key: unknown): unknown {
+    const { node } = this;
+    const position = node.find(key);
+    return position < 0 ? undefined : this.read(node, position);
   }
 
   write(key: Primitive, value: unknown): void {
     const node = this.writableNode;
     const admitted = this.admit(key, value);
-    const entry = node.find(key);
-    if (entry !== undefined) {
-      this.#open(entry);
-      entry.value = admitted;
-      return;
+    let position = node.find(key);
+    if (position >= 0) this.edit.open(position);
+    else {
+      if (node.size >= MAX_ENTRIES) throw UnstorableValue.under(this.path, tooMany());
+      if ((node.size + 1) % NOTED_ENTRIES === 0) this.scope.willGrow(this);
+      position = this.edit.addKey(key);
     }
-    if (node.size >= MAX_ENTRIES) throw UnstorableValue.under(this.path, tooMany());
-    const added = node.entryFor(key, admitted);
-    added.open = true;
-    this.#opened = { entry: added, before: undefined, earlier: this.#opened };
-    this.scope.willRelink(node, added);
-    node.link(added);
+    node.slots[position] = admitted;
   }
 
   remove(key: unknown): boolean {
-    const node = this.writableNode;
-    const entry = node.find(key);
-    if (entry === undefined) return false;
-    this.#open(entry);
-    this.scope.willRelink(node, entry);
-    node.unlink(entry);
-    return true;
-  }
-
-  settle(depth: number): void {
-    const { node } = this;
-    for (let opened = this.#opened; opened !== undefined; opened = opened.earlier) {
-      const { entry } = opened;
-      if (!entry.linked) continue;
-      try {
-        const value = this.scope.settle(entry.value, depth + 1);
-        if (value !== entry.value) entry.value = value;
-      } catch (error) {
-        throw UnstorableValue.under(stepTo(node.kind, entry.key), error);
-      }
-      addValue(node, 1, entry.keyHash, entry.value as Stored);
-    }
-  }
-
-  override release(committed: boolean): void {
-    for (let opened = this.#opened; opened !== undefined; opened = opened.earlier) {
-      const { entry, before } = opened;
-      entry.open = false;
-      if (!committed) entry.value = before;
-    }
-    super.release(committed);
-  }
-
-  #open(entry: Entry): void {
-    if (entry.open) return;
-    this.#opened = { entry, before: entry.value, earlier: this.#opened };
-    entry.open = true;
-    addValue(this.node, -1, entry.keyHash, entry.value as Stored);
+    const position = this.writableNode.find(key);
+    if (position >= 0) this.edit.deleteKeyAt(position);
+    return position >= 0;
   }
 }
 
@@ -105,15 +59,15 @@ abstract class TableDraft extends Draft<Table> {
  * Whether a key that is missing from the object is inherited from `Object.prototype`. `__proto__` is treated as not
  * inherited. Otherwise `state.users[name].age = 3` would modify `Object.prototype` when `name` is `'__proto__'`.
  */
-const isInherited = ({ kind }: Table, key: string | symbol) =>
+const isInherited = (kind: ContainerKind, key: string | symbol) =>
   kind === 'object' && key !== '__proto__' && key in Object.prototype;
 
 export class ObjectDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {
     if (key === DRAFT) return this;
-    const entry = this.node.find(key);
-    if (entry !== undefined) return this.read(entry);
-    return isInherited(this.node, key) ? Reflect.get(Object.prototype, key) : undefined;
+    const value = this.#own(key);
+    if (value !== undefined || !isInherited(this.kind, key) || this.#hasOwn(key)) return value;
+    return Reflect.get(Object.prototype, key);
   }
 
   set(_target: object, key: string | symbol, value: unknown, receiver: unknown): boolean {
@@ -129,16 +83,31 @@ export class ObjectDraft extends TableDraft {
   }
 
   has(_target: object, key: string | symbol): boolean {
-    return this.node.find(key) !== undefined || isInherited(this.node, key);
+    return this.#hasOwn(key) || isInherited(this.kind, key);
   }
 
   ownKeys(): string[] {
-    return Array.from(this.node.entries(), (entry) => entry.key as string);
+    if (this.record !== undefined) return Object.keys(this.record);
+    const { node } = this;
+    return Array.from(node.positions(), (position) => node.keyAt(position) as string);
   }
 
   getOwnPropertyDescriptor(_target: object, key: string | symbol): PropertyDescriptor | undefined {
-    const entry = this.node.find(key);
-    return entry && dataProperty(this.read(entry));
+    return this.#hasOwn(key) ? dataProperty(this.#own(key)) : undefined;
+  }
+
+  #hasOwn(key: string | symbol): boolean {
+    return this.record === undefined ? this.node.find(key) >= 0 : Object.hasOwn(this.record, key);
+  }
+
+  /** Returns the value of an own property, or undefined. */
+  #own(key: string | symbol): unknown {
+    const record = this.record as ObjectRecord | undefined;
+    if (record === undefined) return this.lookUp(key);
+    if (typeof key === 'symbol' || !Object.hasOwn(record, key)) return undefined;
+    const value = record[key];
+    if (typeof value !== 'object' || value === null) return value;
+    return this.scope.lendRecord(value, this, key, Object.keys(record).indexOf(key));
   }
 }
 
@@ -190,26 +159,27 @@ export class CollectionDraft extends TableDraft {
   }
 
   clear(): void {
-    const node = this.writableNode;
-    while (node.first !== undefined) this.remove(node.first.key);
+    for (const position of this.writableNode.positions()) this.edit.deleteKeyAt(position);
   }
 
-  valueAt(entry: Entry): unknown {
-    return this.node.kind === 'map' ? this.read(entry) : entry.key;
+  valueAt(node: Table, position: number): unknown {
+    return node.kind === 'map' ? this.read(node, position) : node.keyAt(position);
   }
 
   /**
    * Returns an iterator that behaves like that of a native Map or Set. It visits entries that are added during the
    * iteration, skips those that are deleted, and can be resumed after a `break`.
    */
-  iterate<T>(pick: (entry: Entry) => T): IterableIterator<T> {
-    let seen: Entry | undefined;
+  iterate<T>(pick: (node: Table, position: number) => T): IterableIterator<T> {
+    let position = -1;
     let done = false;
     const iterator = Object.create(ITERATOR_PROTOTYPE);
     iterator.next = (): IteratorResult<T> => {
-      if (!done) seen = this.node.after(seen);
-      done = seen === undefined;
-      return seen === undefined ? { done: true, value: undefined } : { done: false, value: pick(seen) };
+      if (done) return { done, value: undefined };
+      const { node } = this;
+      position = node.after(position);
+      done = position === node.slots.length;
+      return done ? { done, value: undefined } : { done, value: pick(node, position) };
     };
     return iterator;
   }
@@ -219,26 +189,28 @@ const ITERATOR_PROTOTYPE: object = Object.getPrototypeOf(Object.getPrototypeOf([
 
 type Method = (draft: CollectionDraft, first: unknown, second: unknown) => unknown;
 
-const entries: Method = (draft) => draft.iterate((entry) => [entry.key, draft.valueAt(entry)]);
-const values: Method = (draft) => draft.iterate((entry) => draft.valueAt(entry));
+const entries: Method = (draft) =>
+  draft.iterate((node, position) => [node.keyAt(position), draft.valueAt(node, position)]);
+const values: Method = (draft) => draft.iterate((node, position) => draft.valueAt(node, position));
 
 const SHARED: Record<string, Method> = {
-  has: (draft, key) => draft.node.find(key) !== undefined,
+  has: (draft, key) => draft.node.find(key) >= 0,
   delete: (draft, key) => draft.remove(key),
   clear: (draft) => draft.clear(),
-  keys: (draft) => draft.iterate((entry) => entry.key),
+  keys: (draft) => draft.iterate((node, position) => node.keyAt(position)),
   values,
   entries,
   forEach(draft, callback, self) {
-    for (const entry of draft.iterate((one) => one)) {
-      Reflect.apply(callback as () => void, self, [draft.valueAt(entry), entry.key, draft.proxy]);
+    for (const position of draft.iterate((_, position) => position)) {
+      const { node } = draft;
+      Reflect.apply(callback as () => void, self, [draft.valueAt(node, position), node.keyAt(position), draft.proxy]);
     }
   },
 };
 
 function getOrInsert(draft: CollectionDraft, key: unknown, make: (key: unknown) => unknown): unknown {
-  if (draft.node.find(key) === undefined) draft.put(key, make(key));
-  return draft.read(draft.node.find(key));
+  if (draft.node.find(key) < 0) draft.put(key, make(key));
+  return draft.lookUp(key);
 }
 
 /**
@@ -261,7 +233,7 @@ function methodsLike(prototype: object, methods: Record<string | symbol, Method>
 const MAP_METHODS = methodsLike(Map.prototype, {
   ...SHARED,
   [Symbol.iterator]: entries,
-  get: (draft, key) => draft.read(draft.node.find(key)),
+  get: (draft, key) => draft.lookUp(key),
   set: (draft, key, value) => draft.put(key, value),
   getOrInsert: (draft, key, value) => getOrInsert(draft, key, () => value),
   getOrInsertComputed: (draft, key, make) => getOrInsert(draft, key, make as () => unknown),

@@ -1,7 +1,7 @@
 /**
  * Walks and validates the values that a handler of a typed machine works with. Such a value may mix ordinary
- * JavaScript ("native") objects, drafts (the proxies that handlers see) and nodes (the stored form behind drafts). The
- * functions here treat all three alike.
+ * JavaScript ("native") objects, drafts (the proxies that handlers see) and the nodes and records behind drafts. The
+ * functions here treat them all alike.
  */
 
 import { UnstorableValue } from './format.ts';
@@ -12,6 +12,7 @@ import {
   kindOf,
   MAX_DEPTH,
   MAX_ENTRIES,
+  type Primitive,
   sizeOf,
   stepTo,
   tooDeep,
@@ -19,15 +20,15 @@ import {
   type Visitor,
   visitEntries,
 } from './kinds.ts';
-import { Container, DRAFT, Leaf, List, type Table } from './nodes.ts';
+import { Container, DRAFT, isNode, List } from './nodes.ts';
 
 /**
- * Returns the node behind a draft. Any other object is returned unchanged. An object that only inherits from a draft,
- * or is a proxy around one, does not count as a draft.
+ * Returns the node or record behind a draft. Any other object is returned unchanged. An object that only inherits from
+ * a draft, or is a proxy around one, does not count as a draft.
  */
 export function unwrap(value: object): object {
-  const draft = (value as { [DRAFT]?: { proxy: object; node: Container } })[DRAFT];
-  return draft?.proxy === value ? draft.node : value;
+  const draft = (value as { [DRAFT]?: { proxy: object; content: object } })[DRAFT];
+  return draft?.proxy === value ? draft.content : value;
 }
 
 /** Calls `visit` for each entry of a native container or a node, in order. For a Set, the value is undefined. */
@@ -36,18 +37,18 @@ export function visitContainer(container: object, kind: ContainerKind, visit: Vi
     visitEntries(container, kind, visit);
     return;
   }
-  let key: unknown;
+  let key: Primitive;
   try {
     if (container instanceof List) {
       for (let index = 0; index < container.size; index++) {
         key = index;
         if (!(container.head + index in container.slots)) throw hole();
-        visit(index, container.slots[container.head + index]);
+        visit(index, container.valueAt(container.head + index));
       }
     } else {
-      for (const entry of (container as Table).entries()) {
-        key = entry.key;
-        visit(entry.key, entry.value);
+      for (const position of container.positions()) {
+        key = container.keyAt(position);
+        visit(key, container.valueAt(position));
       }
     }
   } catch (error) {
@@ -65,7 +66,7 @@ export function checkedSize(container: object, kind: ContainerKind): number {
 export function checkValue(value: unknown, depth = 0): void {
   if (isPrimitive(value)) return;
   const object = unwrap(value as object);
-  if (object instanceof Container || object instanceof Leaf) return;
+  if (object !== value || isNode(object)) return;
   const kind = kindOf(object);
   if (kind === 'date' || kind === 'bytes') return;
   if (depth >= MAX_DEPTH) throw tooDeep();

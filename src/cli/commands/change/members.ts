@@ -5,6 +5,7 @@
  * complete, and write the new addresses of the scribes into the cluster file.
  */
 
+import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
@@ -14,6 +15,7 @@ import type { Access } from '../../../net/security.ts';
 import type { IndexedConfiguration } from '../../../net/status/status.ts';
 import { whyWorseLayout } from '../../../ops/operator/control/layout.ts';
 import {
+  awaitShards,
   type Contacts,
   completeMembershipChange,
   describeMembers,
@@ -145,7 +147,9 @@ async function carryOut(
   const known = await contacts(settings);
   const leader = await findLeader(known);
   const change = await choose(leader.status.configuration, known);
+  const deadlineMillis = settings.waitSeconds * 1000;
   if (change === null) {
+    await awaitShards(known, leader.status.configuration, systemClock.now() + deadlineMillis, note);
     await show(known, leader, settings.json);
     return EXIT.done;
   }
@@ -159,7 +163,8 @@ async function carryOut(
   const finalLeader = await completeMembershipChange(known, {
     leader,
     change,
-    deadlineMillis: settings.waitSeconds * 1000,
+    deadlineMillis,
+    onWait: note,
   });
   await updateClusterFile(settings, finalLeader.status.configuration);
   await show(known, finalLeader, settings.json);

@@ -1,16 +1,18 @@
 /** `replay`: applies the log of a cluster to a state machine, to check new code before it is deployed. */
 import { basename } from 'node:path';
 import { historyOfOneCode } from '../../../ops/operator/archive/history.ts';
+import { archiveOfShard } from '../../../ops/operator/archive/machines.ts';
 import { withArchive } from '../../../ops/operator/archive/open.ts';
 import type { History } from '../../../ops/operator/control/history.ts';
 import { withClusterHistory, withDirectoryHistory } from '../../../ops/operator/control/log-source.ts';
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { type Replay, replay as replayHistory } from '../../../ops/operator/control/replay.ts';
-import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
+import { describeShards } from '../../../ops/operator/control/shard-contacts.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { machineSettings, readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
-import { allowBuffered, clusterOptions, isClusterGiven, json, machineAt, readCluster } from '../../options/shared.ts';
+import { oneShard, readShard } from '../../options/shards.ts';
+import { allowBuffered, clusterOptions, isClusterGiven, json, machineAt } from '../../options/shared.ts';
 import { formatCount, note, print, printJson, stepProgress } from '../../output.ts';
 import { archiveKey, archiveSource, until } from '../../services/archive/options.ts';
 
@@ -28,6 +30,7 @@ const options = {
   until,
   archiveKey,
   ...clusterOptions,
+  shard: oneShard,
   allowBuffered,
   json,
 };
@@ -46,6 +49,22 @@ function describe({ restoredIndex, entries, commands, ...found }: Replay, name: 
   return lines.join('\n');
 }
 
+/** Returns the same history, which warns at its end if it lists named machines. Their commands are in other logs. */
+const warningOfShards = (history: History): History => ({
+  start: history.start,
+  async *batches() {
+    let newest = history.start?.snapshot.configuration.configuration;
+    for await (const batch of history.batches()) {
+      newest = batch.configuration ?? newest;
+      yield batch;
+    }
+    if (newest?.machines !== undefined)
+      note(
+        `warning: only shard 0 was replayed; for a named machine, give --shard with one of ${describeShards(newest)}`,
+      );
+  },
+});
+
 export const replay = defineCommand({
   name: 'replay',
   examples: [
@@ -58,6 +77,8 @@ export const replay = defineCommand({
     if (machine === undefined) throw badOption('--machine is needed');
     if ([dir, isClusterGiven(settings), from].filter(Boolean).length !== 1)
       throw badOption('give exactly one of --dir, --peers, --cluster and --from');
+    if (settings.shard !== undefined && dir !== undefined)
+      throw badOption('--dir reads only shard 0; with --shard, give --peers, --cluster or --from');
     if (settings.until !== undefined && from === undefined) throw badOption('--until requires --from');
     if (settings.baselineSettings !== undefined && baseline === undefined)
       throw badOption('--baseline-settings needs --baseline');
@@ -67,7 +88,7 @@ export const replay = defineCommand({
       { ...(await machineAt('--machine', machine)), settings: ofMachine },
       baseline === undefined ? null : { ...(await machineAt('--baseline', baseline)), settings: ofBaseline },
     ] as const;
-    const use = (history: History): Promise<Replay> => replayHistory(history, ...modules);
+    const use = (history: History): Promise<Replay> => replayHistory(warningOfShards(history), ...modules);
     const found = await withHistory(settings, use);
     if (asJson) printJson(found);
     else print(describe(found, basename(machine)));
@@ -84,12 +105,14 @@ async function withHistory(
   const progress = stepProgress();
   if (dir !== undefined) return await withDirectoryHistory(dir, settings.allowBuffered, use);
   if (url !== undefined)
-    return await withArchive({ url, keyFile }, async (archive) =>
-      use(await historyOfOneCode(archive, settings.until, progress)),
-    );
-  const { file: cluster, access } = await readCluster(settings);
-  const { scribes } = (await newestConfiguration(contactsOf(cluster), access)) ?? cluster;
-  const addresses = scribes.map(({ address }) => address);
+    return await withArchive({ url, keyFile }, async (first) => {
+      const archive =
+        settings.shard === undefined ? first : await archiveOfShard(first, settings.shard, settings.until);
+      return await use(await historyOfOneCode(archive, settings.until, progress));
+    });
+  const contacts = await readShard(settings);
+  const configuration = await newestConfiguration(contacts.scribes, contacts);
+  const addresses = configuration?.scribes.map(({ address }) => address) ?? contacts.scribes;
   const unused = (why: string): void => note(`warning: only the scribes' log is replayed, not the archive: ${why}`);
-  return await withClusterHistory(access, addresses, use, { keyFile, progress, unused });
+  return await withClusterHistory(contacts, addresses, use, { keyFile, progress, unused });
 }

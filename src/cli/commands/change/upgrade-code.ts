@@ -5,13 +5,14 @@
 import { existsSync } from 'node:fs';
 import { KEY_VALUE_STORE } from '../../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';
-import { findLeader } from '../../../ops/operator/control/members.ts';
-import { upgradeMachine } from '../../../ops/operator/control/upgrade-code.ts';
+import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';
+import { tryMachine, upgradeMachine } from '../../../ops/operator/control/upgrade-code.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
-import { clusterOptions, json, readContacts, workers } from '../../options/shared.ts';
-import { print, printJson } from '../../output.ts';
+import { askEachShard, eachShard, readShards, someShards } from '../../options/shards.ts';
+import { clusterOptions, json, workers } from '../../options/shared.ts';
+import { printJson } from '../../output.ts';
 import { dryRun, statePath } from '../../services/typed/state.ts';
 
 const options = {
@@ -30,6 +31,7 @@ const options = {
       'Only try the new module on a copy of the state; for a typed machine, print the state before and after.',
   }),
   path: statePath({ description: 'Which part of the state --dry-run shows, as in `scriptorium state`.' }),
+  shard: someShards,
   workers,
   ...clusterOptions,
   json,
@@ -37,7 +39,7 @@ const options = {
 
 export const upgradeCode = defineCommand({
   name: 'upgrade-code',
-  examples: ['--cluster data/cluster.json --machine counter-2.js'],
+  examples: ['--cluster data/cluster.json --machine counter-2.js', '--machine seats-2.js --shard seats'],
   options,
   async run({ machine, machineSettings, replay, dryRun: isDry, path, workers: named, json: asJson, ...access }) {
     if (machine === undefined) throw badOption('--machine is needed');
@@ -46,17 +48,30 @@ export const upgradeCode = defineCommand({
       throw badOption('--dry-run cannot be combined with --replay; to try a replay, run `scriptorium replay`');
     if (path !== undefined && !isDry) throw badOption('--path requires --dry-run');
     const given = readSettings(machineSettings);
-    const contacts = await readContacts(access, named);
-    const { status } = await findLeader(contacts);
-    if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
-      throw badOption(`--machine: these workers run the built-in ${status.machine}, which cannot be replaced`);
-    if (status.engine !== undefined)
-      throw badOption(`--machine: these workers run ${status.machine}; to replace it, restart them one at a time`);
-    const settings = given ?? status.machineSettings;
-    if (isDry) return await dryRun(contacts, machine, path, asJson, settings);
-    const { id, machine: name } = await upgradeMachine(contacts, machine, replay, settings);
-    if (asJson) printJson({ machine: name, snapshotIndex: id.index });
-    else print(`${name} now runs the code of ${machine}; a snapshot of its state at entry ${id.index} is stored`);
-    return EXIT.done;
+    const shards = await askEachShard(await readShards(access, named), (contacts) => settingsFor(contacts, given));
+    if (isDry)
+      return await eachShard(shards, ({ contacts, answer: settings }, output) =>
+        dryRun(contacts, { machine, path, asJson, settings }, output),
+      );
+    // A deploy that the state of the last shard refuses should not leave the other shards with the new code.
+    if (shards.length > 1 && !replay)
+      await askEachShard(shards, async (contacts) => tryMachine(contacts, machine, await settingsFor(contacts, given)));
+    return await eachShard(shards, async ({ contacts, answer: settings }, output) => {
+      const { id, machine: name } = await upgradeMachine(contacts, machine, replay, settings);
+      if (asJson) printJson(output.named({ machine: name, snapshotIndex: id.index }));
+      else
+        output.print(`${name} now runs the code of ${machine}; a snapshot of its state at entry ${id.index} is stored`);
+      return EXIT.done;
+    });
   },
 });
+
+/** Returns the settings that the new code will have. Rejects if the running state machine cannot be replaced. */
+async function settingsFor(contacts: Contacts, given: object | undefined): Promise<object | undefined> {
+  const { status } = await findLeader(contacts);
+  if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
+    throw badOption(`--machine: these workers run the built-in ${status.machine}, which cannot be replaced`);
+  if (status.engine !== undefined)
+    throw badOption(`--machine: these workers run ${status.machine}; to replace it, restart them one at a time`);
+  return given ?? status.machineSettings;
+}

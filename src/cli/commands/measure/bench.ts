@@ -16,7 +16,7 @@ import { dirname } from 'node:path';
 import { allEnded } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
-import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
+import { MAX_ENTRY_BYTES, MAX_SCRIBES, MAX_SHARDS } from '../../../core/limits.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
 import { freeBytes } from '../../../storage/device.ts';
@@ -170,6 +170,14 @@ const options = {
     minimum: 1,
     maximum: MAX_SCRIBES,
   }),
+  shards: integer({
+    description:
+      'Spread the calls evenly over this many shards of the temporary cluster. With more than 1, the worker has a ' +
+      'process of its own.',
+    defaultValue: 1,
+    minimum: 1,
+    maximum: MAX_SHARDS,
+  }),
   basePort,
   transport,
   allowBuffered,
@@ -315,17 +323,27 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
     note(`writing keys that begin with ${prefix}; they are removed afterwards, but stay in the log`);
     return appendSubject({ cluster, mode: 'running cluster', prefix, verify });
   }
-  const mode = workload === 'kv' ? 'client' : settings.mode;
+  const { shards } = settings;
+  if (shards > 1)
+    note(`the calls go to ${shards} shards; what the report says of the leader's threads is about the first`);
+  const mode = workload === 'kv' || shards > 1 ? 'client' : settings.mode;
   const cluster = await startOwnCluster({
     mode,
     machine: workload === 'append' ? COUNTER : undefined,
     parentDirectory,
     scribes,
+    shards,
     basePort: settings.basePort,
     allowBuffered: settings.allowBuffered,
     transport: wanted,
   });
-  if (workload !== 'kv') return appendSubject({ cluster, mode, prefix: workload === 'set' ? prefix : null, verify });
+  if (workload !== 'kv')
+    return appendSubject({
+      cluster,
+      mode: shards > 1 ? `${mode}, ${shards} shards` : mode,
+      prefix: workload === 'set' ? prefix : null,
+      verify,
+    });
   try {
     const { host, port } = splitAddress(cluster.local!.workers[0]!.redis);
     return await keyValueSubject({ host, port, system: cluster, prefix, verify, onClose: () => cluster.close() });
@@ -389,6 +407,10 @@ async function check(settings: BenchSettings): Promise<void> {
     throw badOption('--reader needs a log of its own; it cannot be combined with --workload kv or a running cluster');
   if (verify === 'always' && isRunning)
     throw badOption('--verify always needs a temporary cluster: it reads the whole log of the scribes');
+  if (settings.shards > 1 && (isRunning || reader || (workload !== 'append' && workload !== 'set')))
+    throw badOption(
+      '--shards needs a temporary cluster and --workload append or set, and cannot be combined with --reader',
+    );
   checkPlan(settings);
   for (const { batch, valueBytes, outstanding } of stepsOf(settings)) {
     if (verify === 'always' && workload === 'kv' && batch * outstanding > KEYS)

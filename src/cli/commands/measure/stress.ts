@@ -11,6 +11,7 @@ import { join, resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
 import { random } from '../../../base/random.ts';
+import { MAX_SHARDS } from '../../../core/limits.ts';
 import { compactLog } from '../../../net/rpc/snapshots.ts';
 import { takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
 import { formatClock } from '../../../ops/web/browser/data.ts';
@@ -72,6 +73,12 @@ const options = {
     choices: ['store', ...LOG_WORKLOADS],
   }),
   ...machineOptions,
+  shards: integer({
+    description: 'Run the state machine in this many shards, each with its own clients and checks.',
+    defaultValue: 1,
+    minimum: 1,
+    maximum: MAX_SHARDS,
+  }),
   embedded: toggle({ description: 'Run three applications that call startNode, instead of scribes and workers.' }),
   allowReboot: toggle({
     description:
@@ -224,6 +231,7 @@ async function openTarget(
       faults:
         faults.length === 0 ? faultsFor(isEmbedded, machine).filter((name) => !MOUNTING_FAULTS.includes(name)) : faults,
       isEmbedded,
+      shards: settings.shards,
       hasLogs: named.length > 0,
       isTyped: named.includes('typed'),
       machine,
@@ -274,6 +282,12 @@ export const stress = defineCommand({
       throw badOption('--experiment cannot be combined with --peers or --cluster: it starts its own cluster');
     if (settings.embedded && (isClusterGiven(settings) || repeated !== 'none'))
       throw badOption('--embedded cannot be combined with --peers, --cluster or --experiment');
+    if (settings.shards > 1 && (isClusterGiven(settings) || repeated !== 'none'))
+      throw badOption('--shards cannot be combined with --peers, --cluster or --experiment');
+    if (settings.shards > 1 && settings.workloads.includes('streams'))
+      throw badOption(
+        '--shards cannot be combined with --workloads streams, whose clients use the HTTP port of one log',
+      );
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (settings.machine !== undefined && (settings.workloads.length > 0 || repeated !== 'none'))
       throw badOption('--machine cannot be combined with --workloads or --experiment');
@@ -296,6 +310,7 @@ export const stress = defineCommand({
       ...workloads,
       ...(machine && { workloads: [(context) => openMachine(machine, context)] }),
       onFault: (fault) => print(lineOf(fault)),
+      onWaiting: note,
     });
     // The command line that repeats this run, for the report.
     const again = [
@@ -308,6 +323,7 @@ export const stress = defineCommand({
       ...(['machine', 'calls'] as const).flatMap((name) => (settings[name] ? `--${name} ${settings[name]}` : [])),
       ...(settings.machineSettings ? [sh`--machine-settings ${settings.machineSettings}`] : []),
       ...(settings.allowRandomCommands ? ['--allow-random-commands'] : []),
+      ...(settings.shards > 1 ? [`--shards ${settings.shards}`] : []),
       ...(settings.embedded ? ['--embedded'] : []),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');

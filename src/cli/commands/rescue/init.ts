@@ -7,7 +7,7 @@ import type { Archive } from '../../../ops/archive/archive.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { describePoint } from '../../../ops/operator/archive/error-messages.ts';
 import { openOwnArchive, withArchive } from '../../../ops/operator/archive/open.ts';
-import type { Restored, RestoreOptions } from '../../../ops/operator/archive/restore.ts';
+import type { Restored, RestoredShard, RestoreOptions } from '../../../ops/operator/archive/restore.ts';
 import { type ClusterFile, createCluster } from '../../../ops/operator/files/cluster-file.ts';
 import { makeDirectory } from '../../../ops/operator/files/directories.ts';
 import { restoreCluster } from '../../../ops/operator/offline/new-cluster.ts';
@@ -28,7 +28,15 @@ import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, json, segmentMebibytes } from '../../options/shared.ts';
 import { note, print, printJson, stepProgress } from '../../output.ts';
 import { describeLostRecords } from '../../services/archive/lost-records.ts';
-import { archiveIn, archiveKey, archiveOptions, archiveSource, hold, until } from '../../services/archive/options.ts';
+import {
+  archiveIn,
+  archiveKey,
+  archiveOptions,
+  archiveSource,
+  hold,
+  until,
+  withoutShard,
+} from '../../services/archive/options.ts';
 import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -47,6 +55,7 @@ const options = {
   withoutLostDataBlobs: toggle({
     description: 'Skip damaged or missing data blobs, and list the logs that lose records.',
   }),
+  withoutShard,
   hold,
   archiveKey,
   archive: url({
@@ -80,9 +89,18 @@ async function certificatesFor(cluster: ClusterFile, dir: string): Promise<reado
 
 /** Fills the directories of `cluster` from `archive`. `own` is the new cluster's own archive, if it has one. */
 function fill(settings: InitSettings, cluster: ClusterFile, archive: Archive, own: RestoreOptions['own']) {
-  const { dir, withoutLostDataBlobs, until, hold, allowBuffered } = settings;
+  const { dir, withoutLostDataBlobs, until, hold, allowBuffered, withoutShard: withoutShards } = settings;
   const format = { segmentBytes: settings.segmentMebibytes * MEBIBYTE, allowBuffered };
-  const how = { withoutLostDataBlobs, until, hold, format, own, progress: stepProgress(), signal: abortOnStopSignal() };
+  const how = {
+    withoutLostDataBlobs,
+    withoutShards,
+    until,
+    hold,
+    format,
+    own,
+    progress: stepProgress(),
+    signal: abortOnStopSignal(),
+  };
   if (!settings.certificates) return restoreCluster(dir, cluster, archive, how);
   // In a cluster with certificates, workers run code from the scribes only if that code is signed. So the new
   // certificate authority must sign the restored code.
@@ -100,18 +118,38 @@ async function restore(settings: InitSettings, url: string): Promise<Restored> {
   const own = setting === null ? undefined : { setting, archive: openOwnArchive(setting.url, cluster.clusterId, key) };
   return await withArchive({ url, keyFile: settings.archiveKey }, async (archive) => {
     const made = await fill(settings, cluster, archive, own);
-    return { ...made, warnings: [...made.warnings, ...(await describeLostRecords(archive, made))] };
+    const warnings = [...made.warnings, ...(await describeLostRecords(archive, made))];
+    for (const shard of made.shards ?? [])
+      for (const warning of await describeLostRecords(archive.forShard(shard.shard), shard))
+        warnings.push(`shard ${shard.label}: ${warning}`);
+    return { ...made, warnings };
   }).finally(() => own?.archive.close());
 }
 
 /** Returns the result of a restore as `--json` prints it. */
-const summaryOf = ({ cluster, reached, snapshotIndex, warnings }: Restored) => ({
+const summaryOf = ({ cluster, reached, snapshotIndex, warnings, shards }: Restored) => ({
   clusterId: cluster.restored?.clusterId,
   index: reached.index,
   timestampMillis: reached.millis,
   snapshotIndex,
   warnings,
+  ...(shards && {
+    shards: shards.map((shard) => ({
+      shard: shard.label,
+      index: shard.reached.index,
+      timestampMillis: shard.reached.millis,
+      snapshotIndex: shard.snapshotIndex,
+    })),
+  }),
 });
+
+function describeShard({ label, cluster, reached, codes }: RestoredShard): string {
+  if (reached.index === 0) return `shard ${label} begins empty`;
+  const code = codes.at(-1);
+  const runs = code === undefined ? '' : `, with the state machine ${code.file} (${code.hash})`;
+  const cold = cluster.restored?.coldThrough === undefined ? '' : '; its old records are only in the new archive';
+  return `restored shard ${label} up to ${describePoint(reached)}${runs}${cold}`;
+}
 
 function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored): void {
   const start = snapshotIndex === 0 ? 'the log from entry 1' : `the snapshot up to entry ${snapshotIndex}`;
@@ -155,6 +193,9 @@ export const init = defineCommand({
     for (const { scribeId, address } of cluster.scribes)
       print(`formatted scribe ${scribeId} of cluster ${cluster.clusterId}, to listen on ${address}`);
     describeRestored(restored);
+    for (const shard of restored.shards ?? []) print(describeShard(shard));
+    if (restored.shards !== undefined && settings.hold)
+      print('each shard is paused, and needs its own `release --shard`');
     if (certificates.length > 0) describeCertified(certificates, authorityIn(dir));
     const peers = cluster.scribes.map(({ address }) => address).join();
     print(`give each node or scribe its directory in ${dir}, and start it with --peers ${peers}`);

@@ -4,7 +4,8 @@
 import { skipEntry } from '../../../ops/operator/control/skip.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, integer } from '../../options/options.ts';
-import { clusterOptions, json, readContacts, workers } from '../../options/shared.ts';
+import { oneShard, readShard } from '../../options/shards.ts';
+import { clusterOptions, json, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
 
 const options = {
@@ -14,6 +15,7 @@ const options = {
     maximum: Number.MAX_SAFE_INTEGER,
   }),
   ...clusterOptions,
+  shard: oneShard,
   workers,
   json,
 };
@@ -24,7 +26,7 @@ export const skip = defineCommand({
   options,
   async run({ index, workers: named, json: asJson, ...access }) {
     if (index === undefined) throw badOption('--index is required');
-    await skipEntry(await readContacts(access, named), index);
+    await skipEntry(await readShard(access, named), index);
     if (asJson) printJson({ skipped: index });
     else print(`all workers will skip entry ${index}; if it is a command, its caller will get an error`);
     return EXIT.done;

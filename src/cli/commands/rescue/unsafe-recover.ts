@@ -6,7 +6,12 @@
  * has changed in the meantime.
  */
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
-import { planRecovery, type RecoveryPlan, recover } from '../../../ops/operator/offline/unsafe-recovery.ts';
+import {
+  type LogPlan,
+  planRecovery,
+  type RecoveryPlan,
+  recover,
+} from '../../../ops/operator/offline/unsafe-recovery.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import {
   badOption,
@@ -19,7 +24,14 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
 import { formatTable, note, print, printJson, stepProgress } from '../../output.ts';
-import { archiveIn, archiveKey, archiveOptions, archiveSource, hold } from '../../services/archive/options.ts';
+import {
+  archiveIn,
+  archiveKey,
+  archiveOptions,
+  archiveSource,
+  hold,
+  withoutShard,
+} from '../../services/archive/options.ts';
 
 const options = {
   from: directoryPaths({
@@ -34,6 +46,7 @@ const options = {
     description: 'The archive of the lost cluster; by default the archive that is recorded in its log.',
   }),
   withoutArchive: toggle({ description: 'Do not use the archive, and lose whatever only the archive has.' }),
+  withoutShard,
   archiveKey,
   archive: url({ description: 'Archive for the new cluster; it is encrypted with the same key.' }),
   archiveDays: archiveOptions.archiveDays,
@@ -44,7 +57,7 @@ const options = {
 };
 
 /** Prints what the plan takes from the archive. `through` is the last entry that the new cluster would have. */
-function printArchive({ archive, through }: RecoveryPlan): void {
+function printArchive({ archive, through }: LogPlan): void {
   if (archive === null) {
     print('no archive would be used; if the cluster had one, specify it with --from-archive');
     return;
@@ -56,10 +69,9 @@ function printArchive({ archive, through }: RecoveryPlan): void {
   if (archive.dataBlobs > 0) print(`${archive.dataBlobs} data blobs that no disk has would be taken from the archive`);
 }
 
-/** Prints what the new cluster would keep and lose, and the flags that confirm the plan. */
-function printPlan(plan: RecoveryPlan): void {
-  const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, lost, dataBlobs, confirmation } =
-    plan;
+/** Prints what the new cluster would keep and lose of one shard. `lost` is given for shard 0. */
+function printLog(plan: LogPlan, lost?: RecoveryPlan['lost']): void {
+  const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, dataBlobs } = plan;
   print(
     formatTable([
       ['scribe', 'directory', 'term', 'tail', 'committed', 'damaged'],
@@ -74,7 +86,8 @@ function printPlan(plan: RecoveryPlan): void {
     ]),
   );
   const { identity, tail } = chosen;
-  print(`lost: ${lost.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ') || 'no scribe'}`);
+  if (lost !== undefined)
+    print(`lost: ${lost.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ') || 'no scribe'}`);
   printArchive(plan);
   const start = snapshot?.snapshot.id.index ?? 0;
   if (snapshot !== null) print(`a snapshot of entries 1 to ${start} would be taken from ${snapshot.directory}`);
@@ -96,9 +109,24 @@ function printPlan(plan: RecoveryPlan): void {
   if (dataBlobs.found > 0)
     print(`${dataBlobs.found} data blobs would be copied; a block that is damaged in every copy stays unreadable`);
   if (dataBlobs.lost > 0) print(`${dataBlobs.lost} data blobs have no copy left: reads of their records would fail`);
+}
+
+/** Prints what the new cluster would keep and lose, and the flags that confirm the plan. */
+function printPlan(plan: RecoveryPlan): void {
+  const { chosen, lost, shards = [], unlistedShards, confirmation } = plan;
+  if (shards.length > 0) print('shard 0:');
+  printLog(plan, lost);
+  for (const { label, log } of shards) {
+    print(`\nshard ${label}:`);
+    if (log === null) print('it would begin EMPTY, and all that it has held would be lost');
+    else printLog(log);
+  }
+  if (shards.length > 0) print('\neach shard is recovered by itself, so the shards may end at different times');
+  if (unlistedShards !== undefined)
+    print(`the shards numbered ${unlistedShards.join(', ')} would be LOST: shard 0's log ends before their creation`);
   print('any later entries that were acknowledged and exist only on the lost scribes would be lost permanently');
   print('to recover, run this command again with --into DIR and these confirmations:');
-  print(`  --confirm-cluster ${identity.clusterId} --confirm-plan ${confirmation}`);
+  print(`  --confirm-cluster ${chosen.identity.clusterId} --confirm-plan ${confirmation}`);
 }
 
 export const unsafeRecover = defineCommand({
@@ -123,7 +151,8 @@ export const unsafeRecover = defineCommand({
     if (given > 0 && given < 3) throw badOption('--into, --confirm-cluster and --confirm-plan must be given together');
     const { wanted: own } = await readArchiveOptions(archiveIn(settings));
     const reading = { keyFile: settings.archiveKey, progress: stepProgress() };
-    const plan = await planRecovery(from, buffered, { ...reading, archiveUrl: withoutArchive ? null : fromArchive });
+    const archiveUrl = withoutArchive ? null : fromArchive;
+    const plan = await planRecovery(from, buffered, { ...reading, archiveUrl, withoutShards: settings.withoutShard });
     if (into === undefined) {
       if (asJson) printJson(plan);
       else printPlan(plan);

@@ -1,6 +1,6 @@
 /**
  * `dev`: runs a whole cluster on this machine for development, with one child process per server. When the user saves
- * the state machine's module, the new code is deployed. When `dev` exits, all servers stop.
+ * a state machine's module, the new code is deployed. When `dev` exits, all servers stop.
  */
 
 import { existsSync } from 'node:fs';
@@ -10,12 +10,15 @@ import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { encodeSettings } from '../../../base/machine-settings.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { labelOf, shardsOfMachine } from '../../../core/shards.ts';
 import { awaitLeader, type Replay } from '../../../net/rpc/status-queries.ts';
 import { bundleModule } from '../../../node/machine/bundle.ts';
 import { runtimeOf } from '../../../node/machine/code.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { whyNotEmptyStart } from '../../../ops/bootstrap/earlier-clusters.ts';
+import { createMachine } from '../../../ops/operator/control/machines.ts';
 import { Reloader, type ReloadListener } from '../../../ops/operator/control/reload.ts';
+import { contactsOfShards } from '../../../ops/operator/control/shard-contacts.ts';
 import {
   clusterFileIn,
   type LocalCluster,
@@ -27,7 +30,9 @@ import { defineCommand, EXIT } from '../../command.ts';
 import { waitForStopSignal } from '../../lifetime.ts';
 import { machineSettings, readSettings, settingsFileIn } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
+import { formatServed, serveOption } from '../../options/serve.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
+import type { ChosenShard } from '../../options/shards.ts';
 import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';
@@ -35,6 +40,8 @@ import { checkEngineOptions, engineFlags, engineOptions } from '../../services/r
 import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
+/** How long a shard may show no progress at the start. Its thread may have to wait for those of other shards. */
+const SHARD_START_MILLIS = 60_000;
 /**
  * Gives slow readers as much old log as they get in an ordinary cluster. `dev` passes this value as `--retain-log-mib`,
  * because that flag's default shrinks with the snapshot interval, and `dev` takes snapshots often.
@@ -62,6 +69,8 @@ const options = {
   }),
   machine: machineOption,
   machineSettings,
+  serve: { ...serveOption, description: serveOption.description.replace(' ,only=0-3', '') },
+  httpMachine: httpOptions.httpMachine,
   httpTokens: httpOptions.httpTokens,
   ...engineOptions,
   snapshotLogMib: integer({
@@ -83,7 +92,7 @@ const options = {
 };
 
 /** Returns the processes and addresses of the servers, as `--json` prints them. */
-function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
+function describe(cluster: LocalCluster) {
   const named = (id: string) => ({ id, pid: cluster.process(id).pid });
   return {
     clusterId: cluster.clusterId,
@@ -91,7 +100,7 @@ function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
     workers: cluster.workers.map(({ id, address, redis, http, sentinel, admin }) => ({
       ...named(id),
       client: address,
-      resp: hasRedisPorts ? redis : null,
+      resp: cluster.hasRedisPorts ? redis : null,
       http: cluster.hasHttpPorts ? http : null,
       sentinel,
       admin,
@@ -107,7 +116,7 @@ const flag = (name: string, value: number | string | undefined): readonly string
 function printReady(
   { clusterId, scribes, workers }: ReturnType<typeof describe>,
   clusterFile: string,
-  { dir, machine, sentinelName, httpTokens }: Settings<typeof options>,
+  { dir, machine, serve, sentinelName, httpMachine, httpTokens }: Settings<typeof options>,
 ): void {
   print(`cluster ${clusterId} is ready`);
   print(
@@ -126,13 +135,15 @@ function printReady(
   if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
   const http = workers[0]?.http;
   const token = httpTokens === undefined ? '' : ' -H "authorization: Bearer $TOKEN"';
-  if (http && machine !== 'scriptorium/logs') {
-    print(`\n  npx scriptorium state --cluster ${clusterFile}`);
+  const httpModule = serve.find(({ name }) => name === httpMachine)?.module ?? machine;
+  if (http && httpModule !== 'scriptorium/logs') {
+    print(`\n  npx scriptorium state ${['--cluster', clusterFile, ...flag('--shard', httpMachine)].join(' ')}`);
     print(`  events: http://${http}/v1/stream/LOG?offset=-1&live=sse`);
   } else if (http)
     print(`\n  curl -X PUT${token} -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
   const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
   if (sentinels.length > 0) print(`  Sentinels for the name ${sentinelName}: ${sentinels.join(' ')}`);
+  for (const served of serve) print(`  npx scriptorium status --cluster ${clusterFile} --shard ${labelOf(served, 0)}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
   print(`  server logs: ${join(dir, 'logs')}`);
   print(`  dashboard: http://${workers[0]?.admin}/`);
@@ -148,38 +159,69 @@ function replayProgress(): (replay: Replay) => void {
   };
 }
 
-/**
- * Resolves when a worker leads. Rejects if a server exits before that. For example, a worker exits if it finds a
- * snapshot that a different state machine has made.
- */
-function serving({ processes, workers }: LocalCluster, signal: AbortSignal): Promise<object> {
-  const failures = [...processes].map(async ([id, server]) => {
-    throw startFailure(id, await server.exited, server.output);
-  });
-  const started = workers.filter(({ id }) => processes.has(id)).map(({ address }) => address);
-  return Promise.race([awaitLeader(started, { signal, onReplay: replayProgress() }), ...failures]);
+/** A shard, and the code that `dev` keeps deployed in it. */
+interface DevelopedShard extends ChosenShard {
+  /** Undefined if the shard runs no module. */
+  readonly module: string | undefined;
+  /** The path of the settings file, or the settings as JSON. */
+  readonly settings: string | undefined;
 }
 
-/**
- * Deploys the module `machine` again whenever the module or its settings file is saved.
- * @param given - The value of `--machine-settings`: the path of the settings file, or the settings as JSON.
- */
-async function reloadOnSave(
-  { clusterFile, workers }: LocalCluster,
-  machine: string,
-  given: string | undefined,
-): Promise<Reloader> {
+/** Resolves with shard 0 and all shards in `--serve`, once each has a leader. */
+async function awaitShards(
+  { clusterFile, processes, workers }: LocalCluster,
+  given: Settings<typeof options>,
+  signal: AbortSignal,
+): Promise<readonly DevelopedShard[]> {
+  const started = workers.filter(({ id }) => processes.has(id)).map(({ address }) => address);
+  const waiting = { signal, onReplay: replayProgress() };
+  await awaitLeader(started, waiting);
   const addresses = workers.map(({ address }) => address);
-  const contacts = await readContacts({ cluster: clusterFile, tls: undefined }, addresses);
+  const first = await readContacts({ cluster: clusterFile, tls: undefined }, addresses);
+  const all: DevelopedShard[] = [
+    { label: null, contacts: first, module: given.machine, settings: given.machineSettings },
+  ];
+  for (const { module, settings, ...wanted } of given.serve) {
+    // The workers create the machine too. Repeating the request waits for the creation, and reports a refusal.
+    const shards = contactsOfShards(first, shardsOfMachine(await createMachine(first, wanted)));
+    for (const { label, contacts } of shards) {
+      await awaitLeader(started, { ...waiting, access: contacts, timeoutMillis: SHARD_START_MILLIS }).catch(
+        (cause: unknown) => {
+          if (!isScriptoriumError(cause)) throw cause;
+          const logs = cause.code === 'NO_LEADER' ? `; the workers' logs in ${join(given.dir, 'logs')} say why` : '';
+          throw new ScriptoriumError(cause.code, `${label}: ${cause.message}${logs}`, { cause });
+        },
+      );
+      all.push({ label, contacts, module, settings });
+    }
+  }
+  return all;
+}
+
+/** Rejects when a server exits. For example, a worker exits if it finds a snapshot of a different state machine. */
+const firstExit = ({ processes }: LocalCluster): Promise<never> =>
+  Promise.race(
+    [...processes].map(async ([id, server]) => {
+      throw startFailure(id, await server.exited, server.output);
+    }),
+  );
+
+/** Deploys a shard's module again whenever the module or its settings file is saved. Returns null for built-in code. */
+function reloadOnSave({ label, contacts, module, settings }: DevelopedShard): Reloader | null {
+  if (module === undefined || module === 'scriptorium/logs') return null;
+  const say = (text: string): void => note(label === null ? text : `${label}: ${text}`);
   const listener: ReloadListener = {
-    taken: () => note(`${machine} is deployed as saved`),
+    taken: () => say(`${module} is deployed as saved`),
     failed(error) {
       const isRefused = isScriptoriumError(error) && error.outcome === 'not-executed';
       const reason = error instanceof Error ? error.message : String(error);
-      note(isRefused ? `the old code goes on serving: ${reason}` : reason);
+      say(isRefused ? `the old code goes on serving: ${reason}` : reason);
     },
   };
-  return new Reloader(contacts, machine, listener, { file: settingsFileIn(given), read: () => readSettings(given) });
+  return new Reloader(contacts, module, listener, {
+    file: settingsFileIn(settings),
+    read: () => readSettings(settings),
+  });
 }
 
 /**
@@ -193,17 +235,22 @@ const isTypedModule = (path: string): Promise<boolean> =>
 
 export const dev = defineCommand({
   name: 'dev',
-  examples: ['', '--dir counter-data --machine counter.js --worker-count 3'],
+  examples: ['', '--dir counter-data --machine counter.js --worker-count 3', '--serve seats=./seats.js,shards=2'],
   options,
   isServer: true,
   async run(settings) {
     checkEngineOptions(settings);
     const { httpTokens } = settings;
-    const { machine } = settings;
+    const { machine, serve, httpMachine } = settings;
+    if (serve.some(({ only }) => only !== undefined))
+      throw badOption('--serve: each worker of `dev` serves all shards; leave out only=');
     if (settings.machineSettings !== undefined && machine === undefined)
       throw badOption('--machine-settings needs --machine');
     const ofMachine = encodeSettings(readSettings(settings.machineSettings));
-    const hasLogs = machine === 'scriptorium/logs' || (machine !== undefined && (await isTypedModule(machine)));
+    const hasLogs =
+      httpMachine !== undefined ||
+      machine === 'scriptorium/logs' ||
+      (machine !== undefined && (await isTypedModule(machine)));
     if (httpTokens !== undefined && !hasLogs)
       throw badOption(
         '--http-tokens is for the HTTP port of named logs; it needs --machine scriptorium/logs, or a typed machine',
@@ -231,6 +278,8 @@ export const dev = defineCommand({
       workerFlags: [
         ...flag('--heartbeat-millis', settings.heartbeatMillis),
         ...flag('--machine-settings', ofMachine),
+        ...serve.flatMap((served) => flag('--serve', formatServed(served))),
+        ...flag('--http-machine', httpMachine),
         ...flag('--http-tokens', httpTokens),
         ...flag('--archive', wanted?.url),
         ...flag('--archive-key', settings.archiveKey),
@@ -241,26 +290,26 @@ export const dev = defineCommand({
       ],
     });
     const giveUp = new AbortController();
-    let reloader: Reloader | undefined;
+    let reloaders: readonly Reloader[] = [];
     try {
       await cluster.startAll(cluster.workers.slice(0, atOnce));
+      const shards = await Promise.race([awaitShards(cluster, settings, giveUp.signal), firstExit(cluster), stopped]);
       // `stopped` resolves with undefined, so this block is skipped if a stop signal arrives before a worker leads.
-      if ((await Promise.race([serving(cluster, giveUp.signal), stopped])) !== undefined) {
+      if (shards !== undefined) {
         await cluster.startWorkers(cluster.workers.slice(atOnce));
-        const described = describe(cluster, settings.machine === undefined);
+        const described = describe(cluster);
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile, settings);
         for (const [id, { pid, exited }] of cluster.processes)
           void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) exited: ${signal ?? code}`));
-        if (settings.machine !== undefined && settings.machine !== 'scriptorium/logs')
-          reloader = await reloadOnSave(cluster, settings.machine, settings.machineSettings);
+        reloaders = shards.flatMap((shard) => reloadOnSave(shard) ?? []);
         await stopped;
       }
     } catch (error) {
       if (!isScriptoriumError(error) || !['HALTED', 'CODE_MISSING'].includes(error.code)) throw error;
       throw badOption(`--dir ${dir}: ${error.message}, or name another --dir for a new cluster`);
     } finally {
-      reloader?.stop();
+      for (const reloader of reloaders) reloader.stop();
       giveUp.abort();
       await cluster.stop();
     }

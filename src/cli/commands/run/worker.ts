@@ -14,18 +14,22 @@ import type { RedisEngine } from '../../../apps/redis/engine.ts';
 import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
+import { untilHolds } from '../../../base/changes.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import type { WorkerPlace, WorkerRole } from '../../../embed/by-peers.ts';
+import type { ShardWorkerOptions } from '../../../embed/machines/messages.ts';
+import type { ServedMachines } from '../../../embed/machines/served-machines.ts';
 import { addressOf, hostAndPort, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import { advertisedBy } from '../../../net/rpc/server-options.ts';
+import { openSharedPort } from '../../../net/shared-port.ts';
 import type { WorkerNode } from '../../../node/worker/node.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/batch-limits.ts';
 import { type AdminServer, startAdminServer } from '../../../ops/admin/admin-server.ts';
-import { adminOfWorker } from '../../../ops/admin/nodes.ts';
+import { adminOfWorker, withMachines } from '../../../ops/admin/nodes.ts';
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { checkArchiveOptions, launchWorker } from '../../../start-worker.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -34,6 +38,7 @@ import { createLogger } from '../../logger.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { address, badOption, filePath, identifier, integer, jsonText, type Settings } from '../../options/options.ts';
 import { peerCount } from '../../options/peer-options.ts';
+import { loadServed, serveOption } from '../../options/serve.ts';
 import {
   electionTimeoutMillis,
   heartbeatMillis,
@@ -67,6 +72,7 @@ export const workerOptions = {
   admin,
   machine: machineOption,
   machineSettings,
+  serve: serveOption,
   flushing: jsonText({
     description: 'For tests: when named logs flush their records, such as {"flushBytes":4096,"flushMillis":200}.',
   }),
@@ -150,7 +156,11 @@ interface Running {
 }
 
 /** Starts a worker whose cluster is named by a cluster file. */
-async function byFile(settings: Settings<typeof options>, { id, start }: WorkerRole, log: Logger): Promise<Running> {
+async function byFile(
+  settings: Settings<typeof options>,
+  { id, machines, start }: WorkerRole,
+  log: Logger,
+): Promise<Running> {
   const { cluster, listen, advertise } = settings;
   if (cluster === undefined) throw badOption('--peers or --cluster is required');
   if (id === undefined || listen === undefined) throw badOption('--cluster requires --id and --listen');
@@ -160,13 +170,23 @@ async function byFile(settings: Settings<typeof options>, { id, start }: WorkerR
     log,
     command: `scriptorium certificate worker ${id}`,
   });
-  const node = await start({ workerId: id, ...known, ...splitAddress(listen), advertise, tls: security });
-  const following = followFile(cluster, node, known);
+  const place = { workerId: id, ...known, ...splitAddress(listen), advertise };
+  if (machines !== undefined) await waitForAddresses([listen], log);
+  const port = machines && (await openSharedPort(place, 'worker'));
+  const node = await orStop(start({ ...place, share: port?.worker, tls: security }), async () => await port?.close());
+  if (port !== undefined) machines?.start({ worker: node, port, place });
+  const following = followFile(cluster, node, machines, known);
   const stop = async (): Promise<void> => {
     following.stop();
-    await node.stop();
+    await Promise.all([node.stop(), machines?.stop()]);
+    await port?.close();
   };
-  return { node, ended: node.failed, admin: (ports) => adminOfWorker(node, security, ports), stop };
+  return {
+    node,
+    ended: node.failed,
+    admin: (ports) => withMachines(adminOfWorker(node, security, ports), machines),
+    stop,
+  };
 }
 
 /** Starts a worker that finds its cluster through `--peers`. Resolves with null if a stop signal comes first. */
@@ -176,7 +196,12 @@ async function byPeers(settings: Settings<typeof options>, role: WorkerRole, log
   if (running === null) return null;
   const { servers, ended } = running;
   const node = servers.worker!;
-  return { node, ended, admin: (ports) => adminOfWorker(node, servers.security, ports), stop: () => servers.stop() };
+  return {
+    node,
+    ended,
+    admin: (ports) => withMachines(adminOfWorker(node, servers.security, ports), role.machines),
+    stop: () => servers.stop(),
+  };
 }
 
 const READ_AGAIN_MILLIS = 2000;
@@ -185,15 +210,17 @@ const READ_AGAIN_MILLIS = 2000;
 function followFile(
   path: string,
   node: WorkerNode,
+  machines: ServedMachines | undefined,
   known: { readonly clusterId: string; readonly scribes: readonly string[] },
 ): PeriodicTask {
   let { scribes } = known;
   const poll = async (): Promise<void> => {
-    if (node.whyNotReady() === null) return;
+    if (node.whyNotReady() === null && (machines?.states ?? []).every(({ notReady }) => notReady === null)) return;
     const file = await readClusterFile(path);
     if (file.clusterId !== known.clusterId || isDeepStrictEqual(contactsOf(file), scribes)) return;
     scribes = contactsOf(file);
     node.setScribeAddresses(scribes);
+    machines?.setScribeAddresses(scribes);
   };
   return periodicJob(
     node.alarms,
@@ -207,6 +234,7 @@ export const worker = defineCommand({
   name: 'worker',
   examples: [
     '--peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file /secret/token',
+    '--peers a:7101,b:7101,c:7101 --secret-file token --serve billing=./billing.js --serve seats=./seats.js,shards=8',
     '--cluster data/cluster.json --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121',
   ],
   options,
@@ -228,7 +256,10 @@ export const worker = defineCommand({
   },
 });
 
-/** Returns the state machine that the worker will run. Throws BAD_OPTION if other options conflict with it. */
+/**
+ * Returns the state machine of shard 0, or null if the process serves only named machines. Throws BAD_OPTION if other
+ * options conflict with it.
+ */
 async function machineIn(settings: Settings<typeof workerOptions>) {
   const { resp, machine } = settings;
   if (resp !== undefined && machine !== undefined)
@@ -246,12 +277,51 @@ async function machineIn(settings: Settings<typeof workerOptions>) {
     );
   if (settings.machineSettings !== undefined && machine === undefined)
     throw badOption('--machine-settings requires --machine');
+  if (settings.serve.length > 0 && machine === undefined && resp === undefined) return null;
   return machine === undefined
     ? (await import('../../../apps/kv/machine.ts')).KEY_VALUE_STORE
     : { ...(await machineAt('--machine', machine)), settings: readSettings(settings.machineSettings) };
 }
 
 type WorkerSettings = Settings<typeof workerOptions>;
+
+/** Returns the options that the workers of all shards in this process have in common. */
+const commonOptionsIn = (settings: WorkerSettings): ShardWorkerOptions => ({
+  snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
+  retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
+  retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
+  archive: { ...archiveIn(settings), ...(settings.archiveReadOnly && { readOnly: true }) },
+  flushing: settings.flushing === undefined ? undefined : JSON.parse(settings.flushing),
+  maxBatchBytes: settings.maxBatchBytes,
+  maxBatchesInFlight: settings.maxBatchesInFlight,
+  electionTimeoutMillis: settings.electionTimeoutMillis,
+  heartbeatMillis: settings.heartbeatMillis,
+  leaseMillis: settings.leaseMillis,
+  zone: settings.zone,
+  leaderZone: settings.leaderZone,
+  transport: settings.transport,
+});
+
+/** Prepares the named machines in `--serve`. Without that flag, resolves with undefined and loads none of their code. */
+async function servedMachinesIn(settings: WorkerSettings, log: Logger): Promise<ServedMachines | undefined> {
+  if (settings.serve.length === 0 && settings.httpMachine === undefined) return undefined;
+  const machines = await loadServed(settings.serve);
+  if (settings.httpMachine !== undefined) {
+    const { checkHttpMachine } = await import('../../services/streams/machine-port.ts');
+    checkHttpMachine(settings.httpMachine, machines);
+  }
+  const { ServedMachines } = await import('../../../embed/machines/served-machines.ts');
+  return new ServedMachines({ machines, options: commonOptionsIn(settings), log });
+}
+
+/**
+ * Resolves as `ended` does, or with the error if the cluster has one of the machines with another number of shards. Such
+ * a process would never become ready, so it exits.
+ */
+function endedOrRefused(ended: Promise<unknown>, machines: ServedMachines, isStopped: () => boolean): Promise<unknown> {
+  const settled = untilHolds(() => machines.refusal !== null || machines.whyNotReady() === null, isStopped);
+  return Promise.race([ended, settled.then(() => machines.refusal ?? ended)]);
+}
 
 /**
  * Starts the worker once its cluster has been found. A Redis engine needs the cluster's id, so it is opened only then.
@@ -287,21 +357,9 @@ class WorkerStarter {
     return await launchWorker({
       ...place,
       machine: this.#engine ?? this.#machine,
-      snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
-      retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
-      retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
-      archive: { ...archiveIn(settings), ...(settings.archiveReadOnly && { readOnly: true }) },
-      flushing: settings.flushing === undefined ? undefined : JSON.parse(settings.flushing),
-      maxBatchBytes: settings.maxBatchBytes,
-      maxBatchesInFlight: settings.maxBatchesInFlight,
-      electionTimeoutMillis: settings.electionTimeoutMillis,
-      heartbeatMillis: settings.heartbeatMillis,
-      leaseMillis: settings.leaseMillis,
-      zone: settings.zone,
-      leaderZone: settings.leaderZone,
+      ...commonOptionsIn(settings),
       spares: settings.spares.length === 0 ? undefined : settings.spares,
       replaceAfterMillis: settings.replaceAfterSeconds * 1000,
-      transport: settings.transport,
       logger: log,
     });
   }
@@ -331,6 +389,7 @@ async function openEngine(settings: WorkerSettings, place: WorkerPlace, log: Log
 interface Serving {
   readonly running: Running;
   readonly engine: RedisEngine | null;
+  readonly machines: ServedMachines | undefined;
   readonly resp?: RespServer | undefined;
   readonly http?: StreamsServer | undefined;
   readonly admin?: AdminServer | undefined;
@@ -355,22 +414,26 @@ async function openRespPort({ resp }: WorkerSettings, { running, engine }: Servi
 
 async function openHttpPort(
   settings: WorkerSettings,
-  { running }: Serving,
+  { running, machines }: Serving,
   log: Logger,
 ): Promise<StreamsServer | undefined> {
   if (settings.http === undefined) return undefined;
   const { node } = running;
-  const { startStreamsServer } = await import('../../../apps/streams/server.ts');
-  return await startStreamsServer({
+  const port = {
     ...splitAddress(settings.http),
     security: node.security,
     tokens: settings.httpTokens,
     certificate: settings.httpCertificate,
     transport: settings.transport,
-    service: node,
     alarms: node.alarms,
     log,
-  });
+  };
+  if (settings.httpMachine !== undefined) {
+    const { openMachinePort } = await import('../../services/streams/machine-port.ts');
+    return await openMachinePort(port, settings.httpMachine, node, machines!);
+  }
+  const { startStreamsServer } = await import('../../../apps/streams/server.ts');
+  return await startStreamsServer({ ...port, service: node });
 }
 
 /**
@@ -413,9 +476,10 @@ export async function runWorker(
   const { archive, startEmptyBeside } = settings;
   await checkArchiveOptions(archiveIn(settings));
   const starter = new WorkerStarter(settings, await machineIn(settings), log);
+  const machines = await servedMachinesIn(settings, log);
   const closeEngine = async (): Promise<void> => await starter.engine?.close();
   const running = await orStop(
-    launch({ archive, startEmptyBeside, start: (place) => starter.start(place) }),
+    launch({ archive, startEmptyBeside, machines, start: (place) => starter.start(place) }),
     closeEngine,
   );
   if (running === null) {
@@ -424,7 +488,7 @@ export async function runWorker(
   }
   const { node } = running;
   const id = node.status().workerId;
-  const serving = await openPorts(settings, { running, engine: starter.engine }, log);
+  const serving = await openPorts(settings, { running, engine: starter.engine, machines }, log);
   announce(
     {
       id,
@@ -438,6 +502,11 @@ export async function runWorker(
     `${what} ${id} listens on ${hostAndPort(node.address)}`,
   );
   log.info({ address: node.address, transport: describeTransport(node.status().links) }, `${what} ready`);
-  await serve(running.ended, () => stopServing(serving));
+  let isStopped = false;
+  const ended = machines === undefined ? running.ended : endedOrRefused(running.ended, machines, () => isStopped);
+  await serve(ended, () => {
+    isStopped = true;
+    return stopServing(serving);
+  });
   return EXIT.done;
 }

@@ -20,8 +20,9 @@ function printVerdict({ alarms, unknown, cluster }: Verdict): void {
   for (const line of alarmLines(alarms)) print(line);
   const count = (servers: readonly unknown[], title: string): string =>
     `${servers.length} ${title}${servers.length === 1 ? '' : 's'}`;
-  if (alarms.length === 0)
-    print(`good: nothing is wrong with ${count(cluster.scribes, 'scribe')} and ${count(cluster.workers, 'worker')}`);
+  const servers = `${count(cluster.scribes, 'scribe')} and ${count(cluster.workers, 'worker')}`;
+  const shards = cluster.shards === undefined ? '' : `, nor with ${count(cluster.shards, 'shard')} of named machines`;
+  if (alarms.length === 0) print(`good: nothing is wrong with ${servers}${shards}`);
   for (const what of unknown) print(`not checked: ${what}`);
 }
 

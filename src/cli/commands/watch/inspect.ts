@@ -17,8 +17,11 @@ const options = {
   json,
 };
 
-/** Labels a sublog (one of the logs in a journal) with its number, and with whether it holds a cluster's entries. */
-const nameOf = (sublog: number): string => `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : "not a cluster's"})`;
+/** Labels a sublog (one of the logs in a journal) with its number, and with what it holds. */
+function nameOf(sublog: number, owner: string | undefined): string {
+  if (sublog === CLUSTER_SUBLOG) return `${sublog} (entries)`;
+  return `${sublog} (${owner === DURABLE_LOG_OWNER ? "not a cluster's" : 'a shard of a named machine'})`;
+}
 const sizeOf = ({ bytes, snapshotBytes }: InspectReport['logs'][number]): string =>
   formatBytes(bytes) + (snapshotBytes === undefined ? '' : `, and a snapshot of ${formatBytes(snapshotBytes)}`);
 /** At most this many sublogs are listed. */
@@ -82,7 +85,7 @@ function printFound(found: InspectReport): void {
   if (logs.length > 0) {
     const logRows = logs
       .slice(0, MAX_LOGS)
-      .map((log) => [nameOf(log.sublog), log.logStart.index, log.tail.index, sizeOf(log)]);
+      .map((log) => [nameOf(log.sublog, identity?.scribeId), log.logStart.index, log.tail.index, sizeOf(log)]);
     print(`\n${formatTable([['log', 'after entry', 'to entry', 'size'], ...logRows])}`);
     if (logs.length > MAX_LOGS) print(`and ${formatCount(logs.length - MAX_LOGS)} more logs`);
   }

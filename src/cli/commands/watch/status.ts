@@ -23,21 +23,25 @@ import {
   ClusterWatch,
   type ScribeReport,
 } from '../../../ops/operator/monitor/cluster-status.ts';
+import { SHARD_COLUMNS, shardRow } from '../../../ops/operator/monitor/shards-text.ts';
 import { describeSpares, zoneColumn } from '../../../ops/operator/monitor/zones-text.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { inShard, watchedShard } from '../../options/shards.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
 
 const DAY_MILLIS = 24 * 3600 * 1000;
 
-const options = { ...clusterContacts, json };
+const options = { ...clusterContacts, shard: watchedShard, json };
 
 /** Maps each alarm that means an outage for clients to the error code with which `status` fails. */
 const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<DerivedAlarmCode, ErrorCode>([
   ['no-quorum', 'NO_QUORUM'],
   ['halted-log', 'HALTED'],
   ['no-leader', 'NO_LEADER'],
+  ['machine-without-worker', 'NO_LEADER'],
+  ['shard-without-worker', 'NO_LEADER'],
   ['full-memory', 'MEMORY_FULL'],
 ]);
 
@@ -62,9 +66,10 @@ export function alarmLines(alarms: readonly Alarm[]): readonly string[] {
 
 /** Returns the exit code for `alarms`, which must be sorted most severe first. Throws if any alarm is an outage. */
 function exitCodeFor(alarms: readonly Alarm[]): number {
-  for (const { code, message, costs, remedy } of alarms) {
+  for (const { code, subject, shard, message, costs, remedy } of alarms) {
     const outage = OUTAGES.get(code);
-    if (outage !== undefined) throw new ScriptoriumError(outage, printable(`${message}: ${costs}; ${remedy}`));
+    const where = shard !== undefined || code === 'machine-without-worker' ? `${subject}: ` : '';
+    if (outage !== undefined) throw new ScriptoriumError(outage, printable(`${where}${message}: ${costs}; ${remedy}`));
   }
   if (healthOf(alarms) !== 'bad') return EXIT.done;
   const { subject, message } = alarms[0]!;
@@ -148,10 +153,12 @@ const describeOverrides = (status: ClusterStatus): string[] =>
 
 const daysLeft = (days: number): string => (days < 0 ? 'expired' : `${days} day${days === 1 ? '' : 's'} left`);
 
-function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
+function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: string | undefined): void {
+  const shown = shard ?? (status.shards && '0');
   const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
   print(
-    `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, ` +
+    `cluster ${status.clusterId ?? 'unknown'}${shown === undefined ? '' : `, shard ${shown}`}: ` +
+      `term ${status.term}, leader ${status.leader ?? 'none'}, ` +
       `commit ${status.commitIndex}${applied}`,
   );
   const withZone = zoneColumn([...status.scribes.filter(answered), ...status.workers].map(zoneOf));
@@ -189,7 +196,7 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
     worker.appliedIndex,
     leaseOf(worker),
     worker.memory === null ? '' : formatShare(worker.memory.share),
-    worker.machine,
+    worker.isIdle ? 'none' : worker.machine,
     worker.code.slice(0, 6),
   ];
   const rows = [
@@ -206,6 +213,8 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
         ...rows,
       ]),
     );
+  if (status.shards !== undefined)
+    print(formatTable([SHARD_COLUMNS, ...status.shards.map((shard) => shardRow(shard, alarms).cells)]));
   print(`failure tolerance: ${status.failureTolerance} (how many more voters may be lost before writes stop)`);
   for (const line of describeServices(status.workers).lines) print(printable(line));
   for (const line of describeSpares(status.workers)) print(printable(line));
@@ -235,18 +244,19 @@ export const status = defineCommand({
   examples: [
     '--cluster data/cluster.json',
     '--peers a:7101 --secret-file token',
+    '--peers a:7101 --secret-file token --shard seats/3',
     '--peers 127.0.0.1:7101,127.0.0.1:7102 --json',
   ],
   options,
   async run(settings) {
     const { contacts, file } = await contactsIn(settings);
     const recovered = file?.recovered;
-    const found = await new ClusterWatch().poll(contacts);
+    const found = await new ClusterWatch().poll(await inShard(contacts, settings.shard));
     assertReached(found);
     const alarms = checkHealth({ cluster: found });
     if (settings.json) printJson({ ...found, alarms, ...(recovered !== undefined && { recovered }) });
     else {
-      printStatus(found, alarms);
+      printStatus(found, alarms, settings.shard);
       if (recovered !== undefined)
         print(`recovered unsafely from cluster ${recovered.clusterId} at entry ${recovered.tail.index}`);
     }

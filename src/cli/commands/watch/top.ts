@@ -2,13 +2,14 @@
 
 import { pause } from '../../../base/clock.ts';
 import type { Health, StatusTable } from '../../../net/status/services.ts';
-import { ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
+import { ClusterWatch, roundsOf } from '../../../ops/operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../../ops/operator/monitor/overview.ts';
 import { describeOverview, type OverviewText } from '../../../ops/operator/monitor/overview-text.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { waitForStopSignal } from '../../lifetime.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { toggle } from '../../options/options.ts';
+import { inShard, watchedShard } from '../../options/shards.ts';
 import { formatTable, print, printable } from '../../output.ts';
 
 const REFRESH_MILLIS = 1000;
@@ -23,6 +24,7 @@ const CLEAR_REST_OF_SCREEN = '\u001b[J';
 
 const options = {
   ...clusterContacts,
+  shard: watchedShard,
   once: toggle({
     description: 'Print the statistics once and exit; this is the default if the output is not a terminal.',
   }),
@@ -68,9 +70,15 @@ const tableLines = ({ title, head, rows }: StatusTable, isTitled: boolean): read
 
 const styleOf = (health: Health = 'good'): string | undefined => (health === 'good' ? undefined : COLOURS[health]);
 
+/** Puts the unhealthy rows first, so that they stay on a screen that is too small for all shards. */
+const troubledFirst = (table: StatusTable): StatusTable => ({
+  ...table,
+  rows: table.rows.toSorted((one, other) => Number(one.health === 'good') - Number(other.health === 'good')),
+});
+
 /** Returns the text of one screen, cut to the size of the terminal. The first two tables list scribes and workers. */
 function screenOf(text: OverviewText, { columns, rows, hasColours }: Screen): string {
-  const { clusterId, tiles, tables, events } = text;
+  const { clusterId, tiles, tables, shards, events } = text;
   const width = Math.max(...tiles.map(({ label }) => label.length));
   const lines: Line[] = [
     [`cluster ${clusterId}`, BOLD],
@@ -78,6 +86,7 @@ function screenOf(text: OverviewText, { columns, rows, hasColours }: Screen): st
       return [printable(`${MARKS[health]} ${label.padEnd(width)}  ${value}  (${note})`), styleOf(health)];
     }),
     ...tables.slice(0, 2).flatMap((table) => tableLines(table, false)),
+    ...(shards === undefined ? [] : tableLines(troubledFirst(shards), false)),
     ...tables.slice(2).flatMap((table) => tableLines({ ...table, rows: table.rows.slice(0, SERVICE_ROWS) }, true)),
     [''],
     ['what happened', BOLD],
@@ -95,15 +104,17 @@ export const top = defineCommand({
   examples: ['--cluster data/cluster.json'],
   options,
   async run(settings) {
-    const { contacts } = await contactsIn(settings);
+    const contacts = await inShard((await contactsIn(settings)).contacts, settings.shard);
     const { stdout } = process;
     const isScreen = stdout.isTTY && !settings.once;
     // A slow server that misses one refresh can appear in the next. A single printout has no second chance, so it waits
     // for the servers as long as the command `status` does.
     const watch = new ClusterWatch(isScreen ? ANSWER_MILLIS : undefined);
+    let refreshMillis = REFRESH_MILLIS;
     const draw = async (): Promise<string> => {
       const status = await watch.poll(contacts);
       assertReached(status);
+      refreshMillis = REFRESH_MILLIS * roundsOf(status);
       const { columns = 120, rows = 40 } = stdout;
       const size = isScreen ? { columns, rows: rows - 1 } : { columns: 500, rows: 500 };
       return screenOf(describeOverview(overviewOf(status)), { ...size, hasColours: stdout.isTTY });
@@ -122,7 +133,7 @@ export const top = defineCommand({
         const text = await draw().catch((error: unknown) => String(error));
         const lines = text.split('\n').map((line) => `${line}${CLEAR_REST_OF_LINE}\n`);
         stdout.write(`${START_OF_SCREEN}${lines.join('')}${CLEAR_REST_OF_SCREEN}`);
-        await Promise.race([stopped, pause(REFRESH_MILLIS)]);
+        await Promise.race([stopped, pause(refreshMillis)]);
       }
     } finally {
       stdout.write(CLOSE_SCREEN);

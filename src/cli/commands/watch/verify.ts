@@ -1,11 +1,16 @@
 /** `verify`: checks one scribe's directory for damage, or compares the committed logs of all scribes in a cluster. */
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { shardsOf } from '../../../core/shards.ts';
+import type { Configuration } from '../../../core/types.ts';
+import type { Access } from '../../../net/security.ts';
 import { compareLogs } from '../../../ops/operator/control/compare-logs.ts';
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
+import { contactsOfShards, findShards } from '../../../ops/operator/control/shard-contacts.ts';
 import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { verifyBlobs } from '../../../ops/operator/offline/offline-data-blobs.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath } from '../../options/options.ts';
+import { type ChosenShard, eachShard, type ShardOutput, someShards } from '../../options/shards.ts';
 import { type ClusterAccess, clusterOptions, isClusterGiven, json, readCluster } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, inspectJournal } from './inspect.ts';
@@ -15,6 +20,7 @@ const options = {
     description: "A scribe's directory: read and check every block, without writing anything.",
   }),
   ...clusterOptions,
+  shard: someShards,
   json,
 };
 
@@ -44,24 +50,38 @@ async function verifyDirectory(directory: string, asJson: boolean): Promise<bool
   return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && blobs.damaged.length === 0;
 }
 
-/** Compares the committed logs of all scribes, and prints the result. Returns false if it finds a fault. */
-async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<boolean> {
-  const { file: cluster, access } = await readCluster(settings);
-  const { clusterId } = cluster;
-  const compared = await compareLogs(access, (await newestConfiguration(contactsOf(cluster), access)) ?? cluster);
+/** Compares the committed logs of all scribes, in every shard or in those that `--shard` names. Returns the exit code. */
+async function verifyCluster(settings: ClusterAccess & { readonly shard: string | undefined }, asJson: boolean) {
+  const { file, access } = await readCluster(settings);
+  const contacts = { ...access, scribes: contactsOf(file), workers: [] };
+  const first = await newestConfiguration(contacts.scribes, contacts);
+  const shards =
+    settings.shard === undefined
+      ? [{ label: null, contacts }, ...contactsOfShards(contacts, shardsOf(first ?? {}))]
+      : await findShards(contacts, settings.shard);
+  return await eachShard<ChosenShard>(shards, async (shard, output) => {
+    const own = shard.label === null ? first : await newestConfiguration(shard.contacts.scribes, shard.contacts);
+    return (await verifyShard(shard.contacts, own ?? file, asJson, output)) ? EXIT.done : EXIT.foundWrong;
+  });
+}
+
+/** Compares the committed logs of one shard, and prints the result. Returns false if it finds a fault. */
+async function verifyShard(access: Access, voters: Configuration, asJson: boolean, output: ShardOutput) {
+  const { clusterId } = access;
+  const compared = await compareLogs(access, voters);
   if (compared.scribes.every(({ state }) => state === 'unreachable'))
     throw new ScriptoriumError(
       'UNREACHABLE',
       `no scribe answers at ${compared.scribes.map(({ address }) => address).join(', ')}; nothing was compared`,
     );
-  if (asJson) printJson({ clusterId, ...compared });
+  if (asJson) printJson(output.named({ clusterId, ...compared }));
   else {
     const rows = compared.scribes.map(({ address, state, through }) => [address, state, through]);
-    print(formatTable([['scribe', 'committed log', 'through'], ...rows]));
+    output.print(formatTable([['scribe', 'committed log', 'through'], ...rows]));
     const { droppedIndex, commitIndex, sound } = compared;
     const dropped =
       droppedIndex === 0 ? '' : ` (entries 1 to ${droppedIndex} were dropped, since a snapshot replaces them)`;
-    print(`commit index ${commitIndex}: ${sound ? 'sound' : 'NOT sound'}${dropped}`);
+    output.print(`commit index ${commitIndex}: ${sound ? 'sound' : 'NOT sound'}${dropped}`);
   }
   return compared.sound;
 }
@@ -73,8 +93,10 @@ export const verify = defineCommand({
   async run({ dir, json: asJson, ...access }) {
     if (dir !== undefined && isClusterGiven(access))
       throw badOption('--dir cannot be combined with --peers or --cluster');
+    if (dir !== undefined && access.shard !== undefined)
+      throw badOption('--dir checks all shards on the disk, and cannot be combined with --shard');
     if (dir !== undefined) return (await verifyDirectory(dir, asJson)) ? EXIT.done : EXIT.foundWrong;
-    if (isClusterGiven(access)) return (await verifyCluster(access, asJson)) ? EXIT.done : EXIT.foundWrong;
+    if (isClusterGiven(access)) return await verifyCluster(access, asJson);
     throw badOption('--dir, --peers or --cluster is needed');
   },
 });

@@ -1,16 +1,18 @@
 /**
- * `archive set | off | key | verify`: changes where a running cluster archives its log, makes encryption keys, and
- * checks what can be restored from an archive.
+ * `archive set | off | key | verify | prune`: changes where a running cluster archives its log, makes encryption keys,
+ * checks what can be restored from an archive, and removes the history of a deleted machine.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
+import type { Archive } from '../../../ops/archive/archive.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
 import { type ArchiveOptions, readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { archiveStats, describeArchive } from '../../../ops/archive/service/status.ts';
 import { describeHole, describeSpan, describeUnusable } from '../../../ops/operator/archive/error-messages.ts';
+import { type DeletedShard, deletedShardsIn, pruneDeletedShard } from '../../../ops/operator/archive/machines.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { repairArchive } from '../../../ops/operator/archive/repair.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
@@ -23,7 +25,7 @@ import {
 } from '../../../ops/operator/control/members.ts';
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
+import { badOption, filePath, integer, text, toggle, url } from '../../options/options.ts';
 import {
   type ClusterAccess,
   clusterOptions,
@@ -32,7 +34,16 @@ import {
   readContacts,
   workers,
 } from '../../options/shared.ts';
-import { formatCount, note, print, printable, printJson, stepProgress } from '../../output.ts';
+import {
+  formatBytes,
+  formatCount,
+  formatTable,
+  note,
+  print,
+  printable,
+  printJson,
+  stepProgress,
+} from '../../output.ts';
 import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
 
 const parent = 'archive';
@@ -162,7 +173,19 @@ async function archiveOf(access: ClusterAccess): Promise<ArchivePlace> {
   return { url: configuration.archive.url, clusterId: contacts.clusterId };
 }
 
-function describe({ url, isWhole, spans, holes, faults, checked }: Verified): string {
+function describe(verified: Verified): string {
+  const { shards, spans, holes, faults } = verified;
+  if (shards === undefined) return describeShard(verified);
+  const first = { ...verified, label: 'shard 0', isWhole: spans.length > 0 && holes.length + faults.length === 0 };
+  const all = [first, ...shards];
+  const broken = all.flatMap(({ label, isWhole }) => (isWhole ? [] : label));
+  return [
+    ...all.map((shard) => describeShard(shard).replace(/^/gm, `${shard.label}: `)),
+    broken.length === 0 ? 'the archives of all shards are whole' : `NOT whole: ${broken.join(', ')}`,
+  ].join('\n');
+}
+
+function describeShard({ url, isWhole, spans, holes, faults, checked }: Verified): string {
   const counts = Object.entries(checked).map(
     ([kind, count]) => `${kind === 'dataBlobs' ? 'data blobs' : kind} ${formatCount(count)}`,
   );
@@ -207,4 +230,66 @@ const verify = defineCommand({
   },
 });
 
-export const ARCHIVE_COMMANDS = [set, off, key, verify];
+function describeDeleted(shards: readonly DeletedShard[]): string {
+  if (shards.length === 0) return 'the archive holds nothing of a deleted machine';
+  const rows = shards.map(({ machine, shard, bytes, lastMillis }) => [
+    printable(machine),
+    `shards/${shard}/`,
+    formatBytes(bytes),
+    lastMillis === null ? 'none' : new Date(lastMillis).toISOString(),
+  ]);
+  return formatTable([['deleted machine', 'folder', 'size', 'last entry'], ...rows]);
+}
+
+/** Removes the histories of the deleted machines called `name`, and returns what was removed. */
+async function pruneMachine(archive: Archive, name: string): Promise<readonly DeletedShard[]> {
+  const shards = (await deletedShardsIn(archive)).filter(({ machine }) => machine === name);
+  if (shards.length === 0) {
+    const message =
+      `the archive holds no deleted machine called ${name}, so nothing was removed; ` +
+      'leave out --confirm to list the machines whose deletion has reached the archive';
+    throw new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });
+  }
+  for (const shard of shards)
+    await pruneDeletedShard(archive, shard).catch((cause: unknown) => {
+      if (!isScriptoriumError(cause)) throw cause;
+      const message = `${cause.message}; the history of ${name} may be partly removed; run the command again`;
+      throw new ScriptoriumError(cause.code, message, { cause, outcome: 'unknown' });
+    });
+  return shards;
+}
+
+const prune = defineCommand({
+  parent,
+  name: 'prune',
+  summary: 'list what an archive holds of deleted machines; --confirm removes the history of one for good',
+  examples: ['s3://backups/orders', '--cluster data/cluster.json --confirm seats'],
+  options: {
+    from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.' }),
+    confirm: text({
+      placeholder: 'name',
+      rule: 'the name of a deleted machine, as `archive prune` lists it',
+      test: (value) => /^[\w-]+$/.test(value),
+    })({ description: 'The deleted machine whose history may be destroyed.' }),
+    archiveKey,
+    ...clusterOptions,
+    json,
+  },
+  optionalOperand: 'from',
+  async run({ from, confirm: name, archiveKey: keyFile, json: asJson, ...access }) {
+    if ((from === undefined) !== isClusterGiven(access)) throw badOption('give either a URL, or --peers or --cluster');
+    const place = from === undefined ? await archiveOf(access) : { url: from };
+    const shards = await withArchive({ ...place, keyFile }, (archive) =>
+      name === undefined ? deletedShardsIn(archive) : pruneMachine(archive, name),
+    );
+    if (asJson) printJson({ removed: name !== undefined, shards });
+    else print(describeDeleted(shards));
+    if (name !== undefined)
+      note(`removed the history of ${name}; a restore to a time before its deletion now needs --without-shard`);
+    else if (shards.length > 0)
+      note("nothing was removed; to destroy a machine's history, add --confirm with its name");
+    return EXIT.done;
+  },
+});
+
+export const ARCHIVE_COMMANDS = [set, off, key, verify, prune];

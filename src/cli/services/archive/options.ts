@@ -10,6 +10,7 @@ import {
   clusterIdentifiers,
   filePath,
   integer,
+  list,
   type Option,
   refuse,
   type Settings,
@@ -71,6 +72,12 @@ export const archiveKey = filePath({ description: 'File with the key that the ar
  */
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i;
 const RULE = 'the index of an entry, or a time with its zone like 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00';
+
+export const withoutShard = list({
+  placeholder: 'name',
+  rule: 'the name of a machine or of one of its shards, like billing or seats/3',
+  test: (value) => /^[A-Za-z][\w-]*(\/\d+)?$/.test(value),
+})({ description: 'Give up the data of this shard or machine, which then begins empty; repeat for each.' });
 
 /** The option `--until`: the point at which a restore or a replay ends, as the index of an entry or as a time. */
 export const until: Option<Until | undefined> = {

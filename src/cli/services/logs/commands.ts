@@ -13,8 +13,8 @@ import type { LogRecord } from '../../../apps/logs/format/queries.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
 import { defineCommand } from '../../command.ts';
-import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, choice, integer, type Settings, text, toggle } from '../../options/options.ts';
+import { shardContacts } from '../../options/shards.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printAll, printJson } from '../../output.ts';
 import { withLogs } from './reach-logs.ts';
@@ -175,7 +175,7 @@ const append = defineCommand({
   summary: 'append the records from standard input, in order',
   examples: ['orders < orders.txt'],
   operands: ['log'],
-  options: { log, format, ...clusterContacts, json },
+  options: { log, format, ...shardContacts, json },
   run: (settings) =>
     withLogs(settings, async (logs) => {
       const appended = await appendInput(process.stdin, settings.format, logs.log(settings.log!));
@@ -201,7 +201,7 @@ const read = defineCommand({
       maximum: 2 ** 32 - 1,
     }),
     format,
-    ...clusterContacts,
+    ...shardContacts,
   },
   run: (settings) =>
     withLogs(settings, async (logs) => {
@@ -227,7 +227,7 @@ const follow = defineCommand({
     fromIndex,
     afterRecord,
     format,
-    ...clusterContacts,
+    ...shardContacts,
   },
   async run(settings) {
     const { asPrefix } = settings;
@@ -269,7 +269,7 @@ const list = defineCommand({
   examples: ['--prefix order-'],
   options: {
     prefix: logName({ description: 'List only the logs whose names begin with this prefix.' }),
-    ...clusterContacts,
+    ...shardContacts,
     json,
   },
   run: (settings) =>
@@ -306,7 +306,7 @@ const trim = defineCommand({
     log,
     through: index('Index of the last record to drop.'),
     dropUnread: toggle({ description: 'Also drop records that a cursor or a consumer group has not read yet.' }),
-    ...clusterContacts,
+    ...shardContacts,
     json,
   },
   async run(settings) {
@@ -337,7 +337,7 @@ const deadLetters = defineCommand({
   summary: 'print the records that a consumer group has given up on, one line of JSON each',
   examples: ['orders mail'],
   operands: ['log', 'group'],
-  options: { log, group, ...clusterContacts },
+  options: { log, group, ...shardContacts },
   run: (settings) =>
     withLogs(settings, async (logs) => {
       const found = (await existing(logs, settings.log!)).group(settings.group!);
@@ -356,7 +356,7 @@ const retry = defineCommand({
   summary: 'return the dead letters of a consumer group to the group for another attempt',
   examples: ['orders mail'],
   operands: ['log', 'group'],
-  options: { log, group, ...clusterContacts, json },
+  options: { log, group, ...shardContacts, json },
   run: (settings) =>
     withLogs(settings, async (logs) => {
       const retried = await (await existing(logs, settings.log!)).group(settings.group!).retryDeadLetters();
@@ -371,7 +371,7 @@ const retry = defineCommand({
 export const release = defineCommand({
   name: 'release',
   examples: ['--cluster restored/cluster.json'],
-  options: { ...clusterContacts, json },
+  options: { ...shardContacts, json },
   run: (settings) =>
     withLogs(settings, async (logs) => {
       const released = await logs.releaseHold();

@@ -7,10 +7,12 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { leaderAmong } from '../../../net/rpc/status-queries.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { Client } from '../../../node/client/client.ts';
+import { checkHasMachine } from '../../../ops/operator/control/shard-contacts.ts';
 import { type ClusterContacts, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
 import { EXIT } from '../../command.ts';
-import { assertReached, type clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { assertReached, contactsIn } from '../../options/cluster-contacts.ts';
 import { badOption, type Settings } from '../../options/options.ts';
+import { inShard, type shardContacts } from '../../options/shards.ts';
 import { printable } from '../../output.ts';
 
 /** The deadline of each call. It outlasts a failover, because a failed shell pipeline cannot simply be rerun. */
@@ -25,8 +27,9 @@ const RETRY_MILLIS = 200;
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   const watch = new ClusterWatch();
   for (const end = systemClock.now() + DEADLINE_MILLIS; systemClock.now() < end; await pause(RETRY_MILLIS)) {
-    const found = await watch.poll(contacts);
+    const found = await watch.pollShard(contacts);
     assertReached(found);
+    checkHasMachine(found, '--shard');
     const leader = leaderAmong(found.workers);
     if (leader?.leader != null && (logsStats(leader) !== undefined || leader.notReady === null)) return leader;
   }
@@ -38,20 +41,24 @@ async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
  * machine has them.
  * @param refusal - The end of that error's message, which begins with "these workers run MACHINE, ".
  */
-export async function connectTo(settings: Settings<typeof clusterContacts>, refusal: string): Promise<Client> {
-  const { contacts } = await contactsIn(settings);
+export async function connectTo(settings: Settings<typeof shardContacts>, refusal: string): Promise<Client> {
+  const contacts = await inShard((await contactsIn(settings)).contacts, settings.shard);
   const status = await findLeader(contacts);
   const { machine, clusterId, leader, workers } = status;
   if (logsStats(status) === undefined) throw badOption(`these workers run ${printable(machine)}, ${refusal}`);
-  const addresses = new Set([...settings.workers, ...[leader!, ...workers].map(({ address }) => address)]);
-  return await Client.connect({ workers: [...addresses], clusterId, tls: contacts.access?.security });
+  const addresses = new Set([
+    ...(settings.shard === undefined ? settings.workers : []),
+    ...[leader!, ...workers].map(({ address }) => address),
+  ]);
+  const { shard, security: tls } = contacts.access ?? {};
+  return await Client.connect({ workers: [...addresses], clusterId, shard, tls });
 }
 
 /**
  * Connects to the cluster, calls `use` with its named logs, and disconnects. Resolves with the exit code for success.
  */
 export async function withLogs(
-  settings: Settings<typeof clusterContacts>,
+  settings: Settings<typeof shardContacts>,
   use: (logs: NamedLogs) => Promise<void>,
 ): Promise<number> {
   const refusal = 'which has no named logs: nothing was done; start a cluster with --machine scriptorium/logs';

@@ -9,6 +9,7 @@
 import { isUtf8 } from 'node:buffer';
 import { MAX_RECORD_BYTES } from '../../../apps/logs/format/out-of-line.ts';
 import type { LogRecord } from '../../../apps/logs/format/queries.ts';
+import { asBuffer } from '../../../base/bytes.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 
 export const FORMATS = ['lines', 'json', 'binary'] as const;
@@ -22,11 +23,9 @@ const LENGTH_BYTES = 4;
  */
 const MAX_UNIT_BYTES = { lines: MAX_RECORD_BYTES, json: 7 * MAX_RECORD_BYTES, binary: LENGTH_BYTES + MAX_RECORD_BYTES };
 
-const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);
-
 /** Returns the JSON field for a record's bytes: `text` if they are valid UTF-8, otherwise `base64`. */
 export const contentOf = (bytes: Uint8Array): { text: string } | { base64: string } =>
-  isUtf8(bytes) ? { text: bufferOf(bytes).toString() } : { base64: bufferOf(bytes).toString('base64') };
+  isUtf8(bytes) ? { text: asBuffer(bytes).toString() } : { base64: asBuffer(bytes).toString('base64') };
 
 /** Encodes a record of the log named `log`. Returns buffers to be written in order, which avoids copying the record. */
 export function encodeRecord(format: Format, log: string, record: LogRecord): readonly Uint8Array[] {

@@ -1,5 +1,6 @@
 /** The options for a worker's HTTP port, which serves named logs over the Durable Streams protocol. */
-import { address, badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
+import { MACHINE_NAME_PATTERN } from '../../../core/shards.ts';
+import { address, badOption, directoryPath, filePath, type Settings, text } from '../../options/options.ts';
 
 export const httpOptions = {
   http: address({
@@ -7,6 +8,11 @@ export const httpOptions = {
       'Address for Durable Streams over HTTP. Requires named logs. A non-loopback address also requires TLS and ' +
       '--http-tokens.',
   }),
+  httpMachine: text({
+    placeholder: 'name',
+    rule: 'the name of a machine, like logs',
+    test: (value) => MACHINE_NAME_PATTERN.test(value),
+  })({ description: 'The machine in --serve whose logs the HTTP port serves. Default: the logs of --machine.' }),
   httpTokens: filePath({
     description: 'Token file from `token add`. Every HTTP request must then carry one of its tokens.',
   }),
@@ -21,6 +27,10 @@ export const httpOptions = {
 export function checkHttpOptions(settings: Settings<typeof httpOptions> & { readonly machine?: unknown }): void {
   if (settings.http === undefined && (settings.httpTokens ?? settings.httpCertificate) !== undefined)
     throw badOption('--http-tokens and --http-certificate need --http');
-  if (settings.http !== undefined && settings.machine === undefined)
-    throw badOption('--http serves named logs, so --machine must be scriptorium/logs or a typed machine');
+  if (settings.http === undefined && settings.httpMachine !== undefined) throw badOption('--http-machine needs --http');
+  if (settings.http !== undefined && (settings.machine ?? settings.httpMachine) === undefined)
+    throw badOption(
+      '--http serves named logs, so --machine must be scriptorium/logs or a typed machine; ' +
+        'for a machine in --serve, give --http-machine',
+    );
 }

@@ -9,8 +9,8 @@ import type { MachineDescription } from '../../../apps/typed/format/calls.ts';
 import { isRefusal } from '../../../apps/typed/format/refusal.ts';
 import { nearest } from '../../../base/options.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, choice, type Settings, text, toggle } from '../../options/options.ts';
+import { shardContacts } from '../../options/shards.ts';
 import { note, print, printAll, printable } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
 import { valueToJson } from './json.ts';
@@ -23,13 +23,16 @@ const options = {
   idempotencyKey: anyText('key')({
     description: 'Only the first command with this key takes effect; later ones get its result.',
   }),
+  idempotencyScope: anyText('scope')({
+    description: 'Scope of the idempotency key, such as a tenant. Equal keys in two scopes are different keys.',
+  }),
   watch: toggle({ description: 'Print the answer of a query, and print it again whenever it changes.' }),
   as: choice({
     description: 'Which one to call if a command and a query have the same name.',
     defaultValue: 'either',
     choices: ['either', 'command', 'query'],
   }),
-  ...clusterContacts,
+  ...shardContacts,
 };
 
 function parseInput(json: string | undefined): unknown {
@@ -68,6 +71,9 @@ export const call = defineCommand({
   async run(settings) {
     const name = settings.handler!;
     const input = parseInput(settings.input);
+    const { idempotencyKey, idempotencyScope } = settings;
+    if (idempotencyScope !== undefined && idempotencyKey === undefined)
+      throw badOption('--idempotency-scope needs --idempotency-key; add the key, or leave out the scope');
     const deadlineMillis = DEADLINE_MILLIS;
     await using client = await connectTo(settings, 'which was not made by defineMachine: nothing was done');
     const kind = kindOf(await describeMachine(client, { deadlineMillis }), settings);
@@ -80,7 +86,7 @@ export const call = defineCommand({
       }
       const result = await (kind === 'query'
         ? queries[name]!(input, { deadlineMillis })
-        : commands[name]!(input, { deadlineMillis, idempotencyKey: settings.idempotencyKey }));
+        : commands[name]!(input, { deadlineMillis, idempotencyKey, idempotencyScope }));
       if (result !== undefined) print(valueToJson(result, process.stdout.isTTY ? 2 : 0));
       return EXIT.done;
     } catch (error) {

@@ -7,11 +7,20 @@
 import type { RollbackReport } from '../../../apps/typed/format/rollback.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCount, formatCounted } from '../../../base/format.ts';
-import { carryOut, planFor } from '../../../roll-back.ts';
+import { carryOut, isStillAt, planFor } from '../../../roll-back.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { filePath, text, toggle } from '../../options/options.ts';
-import { clusterOptions, json, machineAt, readContacts, workers } from '../../options/shared.ts';
+import {
+  askEachShard,
+  type ChosenShard,
+  eachShard,
+  outputOf,
+  readShards,
+  type ShardOutput,
+  someShards,
+} from '../../options/shards.ts';
+import { clusterOptions, json, machineAt, workers } from '../../options/shared.ts';
 import { note, print, printable } from '../../output.ts';
 import { valueToJson } from './json.ts';
 
@@ -30,6 +39,7 @@ const options = {
       "On each worker's host, it must be in the same directory as the new module.",
   }),
   machineSettings,
+  shard: someShards,
   workers,
   ...clusterOptions,
   json,
@@ -50,29 +60,48 @@ function describe(heading: string, { from, to, groups, calls }: RollbackReport):
   return lines.map((line) => printable(line)).join('\n');
 }
 
+/**
+ * Leaves out the shards that a deploy has not reached, so that a deploy that has stopped half way can be rolled back. If
+ * no shard was migrated, all are returned, and the plan then says why there is no rollback.
+ */
+async function migratedAmong(shards: readonly ChosenShard[], version: number): Promise<readonly ChosenShard[]> {
+  if (shards.length === 1) return shards;
+  const asked = await askEachShard(shards, (contacts) => isStillAt(contacts, version));
+  if (asked.every(({ answer }) => answer)) return shards;
+  for (const { label, answer } of asked) if (answer) note(`${label} still has version ${version}, and stays as it is`);
+  return asked.filter(({ answer }) => !answer);
+}
+
 export const rollback = defineCommand({
   name: 'rollback',
-  examples: ['1 --dry-run', '1 --accept-losses'],
+  examples: ['1 --dry-run', '1 --accept-losses', '1 --shard seats'],
   operands: ['to'],
   options,
   async run({ to, dryRun, acceptLosses, machine, machineSettings: given, workers: named, json: asJson, ...access }) {
     const module = machine === undefined ? undefined : (await machineAt('--machine', machine)).module;
     const source = { module, settings: readSettings(given) };
-    const contacts = await readContacts(access, named);
-    const show = (report: RollbackReport, done: boolean): number => {
-      print(asJson ? valueToJson({ done, ...report }) : describe(done ? 'rolled back' : 'would roll back', report));
+    const chosen = await migratedAmong(await readShards(access, named), Number(to));
+    const show = (output: ShardOutput, report: RollbackReport, done: boolean): number => {
+      if (asJson) print(valueToJson(output.named({ done, ...report })));
+      else output.print(describe(done ? 'rolled back' : 'would roll back', report));
       return EXIT.done;
     };
     note('trying the old code on a copy of the state');
-    const { plan, isDone } = await planFor(contacts, Number(to), source);
-    if (isDone || dryRun) return show(plan, isDone);
-    if (!acceptLosses && plan.groups.some(({ fate }) => fate !== 'replayed')) {
-      show(plan, false);
+    // All shards are planned first, so that the operator sees every loss before any shard changes.
+    const shards = await askEachShard(chosen, (contacts) => planFor(contacts, Number(to), source));
+    const hasLosses = shards.some(
+      ({ answer: { plan, isDone } }) => !isDone && plan.groups.some(({ fate }) => fate !== 'replayed'),
+    );
+    if (!dryRun && !acceptLosses && hasLosses) {
+      for (const shard of shards) show(outputOf(shard), shard.answer.plan, shard.answer.isDone);
       const message =
         'some calls cannot be replayed with the same result, so nothing has changed; to proceed, add --accept-losses';
       throw new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });
     }
-    note(describe('rolling back', plan));
-    return show(await carryOut(contacts, plan, source), true);
+    return await eachShard(shards, async ({ label, contacts, answer: { plan, isDone } }, output) => {
+      if (isDone || dryRun) return show(output, plan, isDone);
+      note(describe(label === null ? 'rolling back' : `rolling back ${label}`, plan));
+      return show(output, await carryOut(contacts, plan, source), true);
+    });
   },
 });

@@ -6,8 +6,8 @@ import { MAX_PAGE_ENTRIES, type StatePage } from '../../../apps/typed/format/sta
 import type { Contacts } from '../../../ops/operator/control/members.ts';
 import { dryRunMachine } from '../../../ops/operator/control/upgrade-code.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { integer, text } from '../../options/options.ts';
+import { type ShardOutput, shardContacts } from '../../options/shards.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printable } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
@@ -30,7 +30,7 @@ export const state = defineCommand({
       maximum: MAX_PAGE_ENTRIES,
       defaultValue: 100,
     }),
-    ...clusterContacts,
+    ...shardContacts,
     json,
   },
   async run(settings) {
@@ -45,23 +45,30 @@ export const state = defineCommand({
   },
 });
 
+interface DryRunRequest {
+  readonly machine: string;
+  readonly path: string | undefined;
+  readonly asJson: boolean;
+  readonly settings: object | undefined;
+}
+
 /**
  * Tries the new code in the module `machine` on a copy of the state. Prints the state at `path` before and after the
  * upgrade, and whether the new code passes the dry run. Returns the exit code.
  */
 export async function dryRun(
   contacts: Contacts,
-  machine: string,
-  path: string | undefined,
-  asJson: boolean,
-  settings: object | undefined,
+  { machine, path, asJson, settings }: DryRunRequest,
+  output: ShardOutput,
 ): Promise<number> {
   const { refusal, ...answers } = await dryRunMachine(contacts, machine, stateQuery({ path }), settings);
   const pages = { before: pageIn(answers.before), after: pageIn(answers.after) };
-  if (asJson) print(valueToJson({ ...pages, refusal }));
+  if (asJson) print(valueToJson(output.named({ ...pages, refusal })));
   else {
-    for (const [when, page] of Object.entries(pages)) if (page !== null) print(`${when}${described(page)}`);
-    print(refusal === null ? 'the code passes the dry run; nothing has changed' : `refused: ${printable(refusal)}`);
+    for (const [when, page] of Object.entries(pages)) if (page !== null) output.print(`${when}${described(page)}`);
+    output.print(
+      refusal === null ? 'the code passes the dry run; nothing has changed' : `refused: ${printable(refusal)}`,
+    );
   }
   return refusal === null ? EXIT.done : EXIT.foundWrong;
 }

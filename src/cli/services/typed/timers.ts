@@ -4,8 +4,8 @@ import { type FailedTimer, failedTimersOf } from '../../../apps/typed/client/fai
 import { SKIPPED } from '../../../apps/typed/timers/format.ts';
 import { formatCounted } from '../../../base/format.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, integer, toggle } from '../../options/options.ts';
+import { shardContacts } from '../../options/shards.ts';
 import { note, print, printAll } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
 import { valueToJson } from './json.ts';
@@ -22,7 +22,7 @@ const failed = defineCommand({
   name: 'failed',
   summary: 'print each timer whose command has thrown, with its error, as a line of JSON',
   examples: ['--cluster cluster.json'],
-  options: clusterContacts,
+  options: shardContacts,
   async run(settings) {
     await using client = await connectTo(settings, NOT_TYPED);
     const lineOf = (timer: FailedTimer) => [Buffer.from(`${valueToJson(timer)}\n`)];
@@ -46,7 +46,7 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
         maximum: Number.MAX_SAFE_INTEGER,
       }),
       all: toggle({ description: 'Apply the command to all failed timers.' }),
-      ...clusterContacts,
+      ...shardContacts,
     },
     async run(settings) {
       const { number, all } = settings;

@@ -2,7 +2,7 @@
 import { connect, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { hostAndPort, namesWorker, splitAddress } from '../../address.ts';
-import { WORKER_PROTOCOL } from '../../first-bytes.ts';
+import { protocolName } from '../../first-bytes.ts';
 import { lookup } from '../../name-lookup.ts';
 import type { Credentials } from '../../tls/credentials.ts';
 import { NativeTlsSocket } from '../../tls/native-socket.ts';
@@ -19,25 +19,28 @@ export type Stream = Socket | NativeTlsSocket;
  * @param isNative - Whether the addon does the TLS, instead of Node.js.
  * @param onread - Makes the stream read into the caller's buffers, instead of emitting `data` events. The addon's TLS
  * does not support this.
+ * @param wantsNativePeer - Whether to ask for the addon's TLS at the other end, even if Node.js does the TLS here.
+ * @param shard - The shard that the link is for.
  */
 export function openStream(
   address: string,
   credentials: Credentials | null,
   isNative: boolean,
   onread?: OnReadOpts,
+  wantsNativePeer = false,
+  shard = 0,
 ): Stream {
   const { host, port } = splitAddress(address);
   const path = tunnels.get(hostAndPort(address));
   const end = { ...(path === undefined ? { host, port, lookup } : { path }), ...(onread && { onread }) };
   if (credentials === null) return connect(end);
   const named = isIP(host) === 0 ? { servername: host } : null;
-  // A dialler can offer one ALPN protocol name in its TLS handshake, to ask for one of two things (first-bytes.ts):
-  // - the worker, on a port that a scribe and a worker share;
-  // - a native link. `NativeTlsSocket` asks for this if `protocol` is undefined.
-  // A dialler never needs both, because workers do not accept native links.
-  const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
+  // The one ALPN protocol name tells a shared port which server is wanted (first-bytes.ts). A dialler that offers no
+  // name reaches the scribe of shard 0.
+  const wanted = namesWorker(address) ? 'worker' : isNative || wantsNativePeer ? 'native' : 'scribe';
+  const protocol = protocolName(wanted, shard);
   if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
-  const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };
+  const offer = wanted === 'scribe' && shard === 0 ? null : { ALPNProtocols: [protocol] };
   return connectTls({
     ...end,
     ...named,

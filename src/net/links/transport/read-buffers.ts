@@ -8,11 +8,14 @@
  * The library `ws` keeps the chunks of a message until the message is complete, so the next read must not overwrite
  * the previous chunk. Each read is therefore placed after the previous one in the current buffer. A full buffer returns
  * to the pool only after a later read has completed a message.
+ *
+ * The payload of a large message does not pass through these buffers. It is read in place (large-messages.ts).
  */
 import { EventEmitter } from 'node:events';
 import type { OnReadOpts } from 'node:net';
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { assert } from '../../../core/assert.ts';
+import type { MessageJoiner } from './large-messages.ts';
 
 /** A connection with little traffic reads into small buffers, so that many idle connections hold little memory. */
 const SMALL_BYTES = 16 * 1024;
@@ -32,15 +35,28 @@ const pool = new BufferPool(16 * LARGE_BYTES);
 
 /** The read buffers of one socket. A socket with `onread` emits no `data` events, so this object emits them instead. */
 export class ReadBuffers extends EventEmitter {
+  /** Set once the connection carries frames. While it collects a large payload, the socket reads into its memory. */
+  joiner: MessageJoiner | null = null;
   #current = pool.take(SMALL_BYTES);
   #usedBytes = 0;
   #lastReadBytes = 0;
   readonly #full: Buffer[] = [];
+  /** The joiner's memory that was offered for the next read; null if `#current` was offered. */
+  #inPlace: Buffer | null = null;
 
   /** Pass this as the option `onread` of `net.connect` or `tls.connect`. */
   readonly onread: OnReadOpts = {
-    buffer: () => this.#freeSpace(),
+    buffer: () => {
+      const wasInPlace = this.#inPlace !== null;
+      this.#inPlace = this.joiner?.space ?? null;
+      // A large message is often followed by another. Read little of it here, because that part has to be copied.
+      return this.#inPlace ?? (wasInPlace ? this.#freeSpace().subarray(0, LARGE_READ_BYTES) : this.#freeSpace());
+    },
     callback: (length) => {
+      if (this.#inPlace !== null) {
+        this.emit('data', this.#inPlace.subarray(0, length));
+        return true;
+      }
       const start = this.#usedBytes;
       this.#usedBytes += length;
       assert(this.#usedBytes < this.#current.length, 'a read stays within the space that was offered for it');

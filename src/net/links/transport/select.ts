@@ -85,7 +85,7 @@ class WebSocketTransport implements Transport {
     this.#uws = uws;
     this.name = this.#uws !== null ? 'uws' : parts.security.credentials === null ? 'ws' : 'tls';
     this.acceptsNative = parts.accepting !== null;
-    this.sharesPort = parts.share !== undefined;
+    this.sharesPort = parts.share !== undefined && !parts.share.isOnlyRole;
     if (parts.native !== null) this.nativeLinks = parts.native.links;
     if (parts.nativeUnavailableReason !== null) this.nativeUnavailableReason = parts.nativeUnavailableReason;
   }

@@ -61,6 +61,14 @@ export class SocketLink implements Link {
     native?.links.send(BINARY, frame, ...ids);
   }
 
+  /** Sends several frames on one link. On a native link they share a system call, and so reach the peer together. */
+  static sendTogether(link: Link, frames: readonly Uint8Array[]): void {
+    if (link instanceof SocketLink && link.native !== null && link.#isOpen) {
+      link.#receipts.sent();
+      link.native.links.sendTogether(link.native.id, ...frames);
+    } else for (const frame of frames) link.send(frame);
+  }
+
   get received(): number {
     return this.#framing.received;
   }

@@ -85,7 +85,7 @@ export interface ListenOptions {
   readonly maxOutboxBytes: number;
   /**
    * Maximum number of connections; unlimited by default. At the limit, a connection that has not finished its handshake
-   * is closed to make room for a new one.
+   * is closed to make room for a new one. This may be a getter, whose value changes while the port is open.
    */
   readonly maxConnections?: number;
   /** Called for each new link, before any message arrives. Returns the handlers for the events of the link. */
@@ -105,8 +105,12 @@ export interface Listener {
 export interface DialOptions {
   /** The address to dial, as `host:port` or `host:port/worker`. */
   readonly address: string;
+  /** The shard that the link is for, so that a shared port can pass the connection to that shard's server. */
+  readonly shard?: number | undefined;
   readonly maxFrameBytes: number;
   readonly maxOutboxBytes: number;
+  /** True to ask for a link whose other end is native, even if this end is not. */
+  readonly wantsNativePeer?: boolean;
   /** Called once when the link is open, before any message arrives. Returns the handlers for the events of the link. */
   opened(link: Link): LinkHandlers;
   /**

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
 import { randomHex } from '../../../base/random.ts';
 import { hostAndPort, namesWorker } from '../../address.ts';
-import { WORKER_HEADER } from '../../first-bytes.ts';
+import { shardHeader, WORKER_HEADER } from '../../first-bytes.ts';
 
 const MAX_HEAD_BYTES = 16 * 1024;
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
@@ -76,11 +76,12 @@ export const takesWholeMessages = ({ headers }: Head): boolean => headers.get(WH
 
 export const newKey = (): string => Buffer.from(randomHex(16), 'hex').toString('base64');
 
-export const upgradeRequest = (address: string, key: string, isNative: boolean): string =>
+export const upgradeRequest = (address: string, key: string, isNative: boolean, shard = 0): string =>
   message(
     'GET / HTTP/1.1',
     `Host: ${printable(hostAndPort(address))}`,
     ...(namesWorker(address) ? [WORKER_HEADER] : []),
+    ...(shard === 0 ? [] : [shardHeader(shard)]),
     ...UPGRADE,
     `Sec-WebSocket-Key: ${key}`,
     'Sec-WebSocket-Version: 13',

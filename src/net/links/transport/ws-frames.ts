@@ -7,7 +7,9 @@
  */
 import type { Socket } from 'node:net';
 import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TOO_BIG, CLOSE_UNSUPPORTED } from './close-codes.ts';
+import { DirectReads } from './direct-reads.ts';
 import { BINARY, CONTINUATION, type Framing, type FramingHandlers, type FramingOptions, PONG } from './framing.ts';
+import { MessageJoiner } from './large-messages.ts';
 import type { ReadBuffers } from './read-buffers.ts';
 import { MARK_BYTES } from './receipts.ts';
 import { MAX_COPIED_BYTES, WriteGatherer } from './write-gatherer.ts';
@@ -31,6 +33,12 @@ const MARK = new Uint8Array(1);
  */
 const SPARE_PIECES = 64;
 const MIN_MEAN_CHUNK_BYTES = 1024;
+
+/**
+ * `MessageJoiner` takes the memory for a message when its header arrives. A caller should not get much memory for a few
+ * bytes, so an accepted link leaves larger messages to `ws`. The pieces of out-of-line values and blobs are smaller.
+ */
+const MAX_ACCEPTED_JOINED_BYTES = 1024 * 1024 - 1;
 
 /** Maps the error codes of `ws` to a close code and a reason. Any other error counts as a malformed frame. */
 const VIOLATIONS: Readonly<Record<string, readonly [code: number, reason: string]>> = {
@@ -109,15 +117,25 @@ export class WsFraming implements Framing {
     receiver.on('error', ({ code = '' }: NodeJS.ErrnoException) =>
       refuse(...(VIOLATIONS[code] ?? [CLOSE_PROTOCOL_ERROR, 'malformed frame'])),
     );
+    const maxJoinedBytes = isDialled ? maxFrameBytes : Math.min(maxFrameBytes, MAX_ACCEPTED_JOINED_BYTES);
+    const joiner = new MessageJoiner(maxJoinedBytes, (chunk) => void receiver.write(chunk));
+    if (this.#buffers !== null) this.#buffers.joiner = joiner;
     const read = (chunk: Buffer): void => {
       this.received += chunk.length;
       hasReported = false;
-      if (!hasStoppedReading) receiver.write(chunk);
+      if (!hasStoppedReading) joiner.write(chunk);
       handlers.read(!hasReported && !hasStoppedReading);
     };
     this.#socket.on('end', () => handlers.ended());
     if (rest.length > 0) read(rest);
-    (this.#buffers ?? this.#socket).on('data', read);
+    const direct = this.#buffers === null ? DirectReads.of(this.#socket) : null;
+    (this.#buffers ?? this.#socket).on('data', (chunk: Buffer) => {
+      read(chunk);
+      if (direct === null || hasStoppedReading) return;
+      const { space } = joiner;
+      const bytes = space === null ? 0 : direct.readAfter(chunk, space);
+      if (bytes > 0) read(space!.subarray(0, bytes));
+    });
   }
 
   send(message: Uint8Array): boolean {

@@ -77,7 +77,8 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
   // addon handles TLS, because the addon has buffers of its own.
   const isNativeTls = native !== null && credentials !== null;
   const buffers = isNativeTls || RUNTIME !== 'Node.js' ? null : new ReadBuffers();
-  const socket = openStream(options.address, credentials, native !== null, buffers?.onread);
+  const { address, wantsNativePeer = false, shard } = options;
+  const socket = openStream(address, credentials, native !== null, buffers?.onread, wantsNativePeer, shard);
   const key = newKey();
   let link: SocketLink | undefined;
   let failure: DialFailure | undefined;
@@ -92,7 +93,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
     if (link === undefined) options.failed(failure?.reason ?? 'socket hang up', failure?.isRefused);
   });
   socket.once(credentials === null ? 'connect' : 'secureConnect', () =>
-    socket.write(upgradeRequest(options.address, key, native !== null)),
+    socket.write(upgradeRequest(address, key, native !== null || wantsNativePeer, shard)),
   );
   readHead(buffers ?? socket, (head) => {
     clearTimeout(late);
@@ -175,7 +176,9 @@ export async function listenWs(
     port: options.port,
     share,
     security,
-    capacity: options.maxConnections ?? Number.POSITIVE_INFINITY,
+    get capacity() {
+      return options.maxConnections ?? Number.POSITIVE_INFINITY;
+    },
     hasLoginTimeout: true,
     admitsScribes: true,
     connected,

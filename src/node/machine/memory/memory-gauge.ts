@@ -3,9 +3,11 @@
  * memory, so that neither has to wait for a message.
  * - The state machine's thread publishes how much memory the state needs (memory-meter.ts), and how many client
  *   sessions the state has. It also publishes the headroom: the bytes that the process can still take until it is full.
+ *   And it publishes whether the state can be frozen, in which case a snapshot needs no second copy.
  * - The host publishes how much memory its own thread uses, which must not be counted as state.
  */
 import { getHeapStatistics } from 'node:v8';
+import type { BoundUse } from '../../../base/alarms/bounds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import { collectGarbage } from './collect-garbage.ts';
@@ -19,8 +21,12 @@ import { collectGarbage } from './collect-garbage.ts';
  * - 4: `hasCopy`
  * - 5: `hostBytes`
  * - 6: `headroomBytes`
+ * - 7: `canFreeze`
+ * - 8 and 9: `deployUse`
+ * - 10: whether the limit is a quota
+ * - 11: `isBesideShards`
  */
-const FIELDS = 7;
+const FIELDS = 12;
 /**
  * Bounds of the interval between two measurements of the process's memory (see `pollMillis`). A measurement can take
  * 0.4 ms, which is too long to repeat for every write.
@@ -28,7 +34,7 @@ const FIELDS = 7;
 const POLL_MILLIS = { min: 5, max: 250 };
 /**
  * The fastest rate at which the headroom can shrink: about 4 GiB per second. A process can obtain about 2 GiB of pages
- * per second, and each byte of state counts twice, because a snapshot needs a second copy.
+ * per second, and each byte of state counts twice if a snapshot needs a second copy.
  */
 const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
 /**
@@ -39,6 +45,13 @@ const GARBAGE_BYTES = 64 * 1024 * 1024;
 
 /** The lowest memory use of the host's thread since it last forced a collection. All gauges of that thread share it. */
 let lowestHostBytes = Number.POSITIVE_INFINITY;
+
+let servesShards = false;
+
+/** Tells the state machines that this thread hosts that their process also serves shards of named machines. */
+export function noteServedShards(): void {
+  servesShards = true;
+}
 
 export class MemoryGauge {
   readonly memory: SharedArrayBuffer;
@@ -51,7 +64,8 @@ export class MemoryGauge {
   }
 
   /** Publishes a measurement. Called in the state machine's thread. */
-  show({ share, limitBytes }: MemoryUse): void {
+  show({ share, limitBytes, isQuota }: MemoryUse): void {
+    this.#fields[10] = isQuota ? 1 : 0;
     this.#fields[1] = limitBytes;
     this.#fields[0] = share;
   }
@@ -74,6 +88,35 @@ export class MemoryGauge {
     this.#fields[3] = count;
   }
 
+  /** Whether a snapshot can be taken from the live state while commands go on (../frozen-state.ts). */
+  get canFreeze(): boolean {
+    return this.#fields[7] === 1;
+  }
+
+  set canFreeze(value: boolean) {
+    this.#fields[7] = value ? 1 : 0;
+  }
+
+  /** Whether shards of named machines, which have quotas of their own, take a part of the process's memory. */
+  get isBesideShards(): boolean {
+    return this.#fields[11] === 1;
+  }
+
+  set isBesideShards(value: boolean) {
+    this.#fields[11] = value ? 1 : 0;
+  }
+
+  /** The bytes of the state, and the most for which a deploy has room. Null if unmeasured, or if no deploy can come. */
+  get deployUse(): BoundUse | null {
+    const limit = this.#fields[9]!;
+    return limit === 0 ? null : { used: this.#fields[8]!, limit };
+  }
+
+  set deployUse(use: BoundUse | null) {
+    this.#fields[8] = use?.used ?? 0;
+    this.#fields[9] = use?.limit ?? 0;
+  }
+
   /** The interval between measurements of the process: the shortest time in which the headroom could be used up. */
   get pollMillis(): number {
     return Math.min(POLL_MILLIS.max, Math.max(POLL_MILLIS.min, this.#fields[6]! / MAX_BYTES_PER_MILLI));
@@ -91,6 +134,7 @@ export class MemoryGauge {
    */
   publishHostUse(hasCopy: boolean): void {
     this.#fields[4] = hasCopy ? 1 : 0;
+    this.isBesideShards = servesShards;
     const now = systemClock.now();
     if (now - this.#hostMeasuredAt < this.pollMillis) return;
     this.#hostMeasuredAt = now;
@@ -112,7 +156,9 @@ export class MemoryGauge {
   /** The latest measurement of the state's memory, or null before the first measurement. */
   get now(): MemoryUse | null {
     const share = this.#fields[0]!;
-    return share === 0 ? null : { share, limitBytes: this.#fields[1]! };
+    if (share === 0) return null;
+    const limitBytes = this.#fields[1]!;
+    return this.#fields[10] === 1 ? { share, limitBytes, isQuota: true } : { share, limitBytes };
   }
 }
 

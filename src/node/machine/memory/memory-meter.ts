@@ -6,8 +6,14 @@
  * The meter computes the share of each limit that is in use, from 0 to 1, and publishes the higher share. The worker's
  * memory counts as full when that share reaches FULL_SHARE.
  *
- * A snapshot or a deploy makes a temporary second copy of the state, in another thread with its own meter. The share of
- * the process's limit includes room for that copy (see `ProcessNeed`).
+ * A deploy makes a temporary second copy of the state, in another thread with its own meter. So does each snapshot of a
+ * state that cannot be frozen. For such a state, the share of the process's limit includes room for the copy (see
+ * `ProcessNeed`). No room is kept for a deploy. Instead the meter publishes up to which size of the state a deploy fits.
+ *
+ * A shard of a named machine has a third limit, its quota, so that its growth stops before it fills the process for the
+ * other shards. For such a shard, the process counts as full only when it is about to die. The same holds for shard 0
+ * beside such shards, while its state is within FIRST_MACHINE_SHARE. Shard 0 has no quota, so it may grow beyond that
+ * share, but it is then refused first.
  *
  * The size of the heap is meaningful only right after a garbage collection. The state machine's thread does not run its
  * event loop, so it gets no events about collections. Instead, the meter polls the GC profile (V8's `GCProfiler`).
@@ -15,6 +21,7 @@
 
 import { GCProfiler, getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { getEnvironmentData } from 'node:worker_threads';
+import type { BoundUse } from '../../../base/alarms/bounds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isShortage } from '../../../base/shortage.ts';
 import { FULL_SHARE } from '../../../core/limits.ts';
@@ -23,18 +30,18 @@ import type { Program } from '../code.ts';
 import { collectGarbage } from './collect-garbage.ts';
 import { oldGenerationBytes } from './heap-limit.ts';
 import type { MemoryGauge } from './memory-gauge.ts';
-import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PROCESS } from './process-memory.ts';
+import {
+  FIRST_MACHINE_SHARE,
+  limitBytes,
+  ProcessNeed,
+  type ProcessReading,
+  residentBytes,
+  SHARES_PROCESS,
+} from './process-memory.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** V8's name for the pages of the young generation. */
 const YOUNG_SPACE = 'new_space';
-/**
- * Each task of the thread counts as at least this many bytes towards the next sample of the heap's size. Even a task
- * with small commands allocates memory.
- */
-const MIN_TASK_BYTES = 4096;
-/** The heap's size is sampled only once per this many bytes of tasks, because each sample costs a microsecond. */
-const SAMPLE_BYTES = 64 * 1024;
 /**
  * The smallest change in memory use that the meter reacts to, as a fraction of a limit. Reacting is costly: just to
  * read the GC profile takes 50 microseconds.
@@ -55,14 +62,20 @@ const NEARLY_ALL = 7 / 8;
 const TIGHT_SHARE = FULL_SHARE - 6 * STEP;
 /** A second copy of the state is abandoned when the process reaches this share of its limit, to save the worker. */
 const ABANDON_COPY_SHARE = 9 / 10;
+/**
+ * How many times the state is in the process during the dry run of a deploy. Besides the live state, the dry run has a
+ * copy under the old code and a copy under the new code. A migration adds its input and its result. Built-in state
+ * machines have no such migrations. All but the live state lie in the heap of one thread.
+ */
+const STATES_IN_DEPLOY = { ofUser: 5, builtIn: 3 };
 
 /**
  * Which state the meter measures:
  * - `copied`: a live state that gets copied to verify each snapshot. The meter includes room for the copy.
- * - `single`: a live state that has no snapshots, and so needs no such room.
+ * - `single`: a live state that has no snapshots, or is frozen for them, and so needs no such room.
  * - `copy`: a temporary copy of the state.
  */
-export type StateKind = 'copied' | 'single' | 'copy';
+type StateKind = 'copied' | 'single' | 'copy';
 
 interface Reading {
   /** Bytes of the objects in the heap. */
@@ -82,19 +95,32 @@ export class MemoryMeter {
   readonly #heapBytes = oldGenerationBytes();
   readonly #need: ProcessNeed;
   kind: StateKind = 'single';
+  /** The quota for this thread's heap and buffers; null if there is none. */
+  quotaBytes: number | null = null;
+  /** What this thread used before it had a state machine. The quota does not count these bytes. */
+  readonly #baseBytes = bytesIn(readNow());
+  /** The bytes that count against the quota, as of the last full collection. */
+  #ownBytes = 0;
+  /** Returns `BuiltInStateMachine.deferredHeapBytes`. Those bytes count towards both limits. */
+  measureDeferredBytes = (): number => 0;
+  /** The deferred bytes, measured together with the heap, into which they move over time. */
+  #deferredBytes = 0;
   #heapUse: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
   #processUse: MemoryUse;
   #polledAt = 0;
+  /** A value of STATES_IN_DEPLOY; null if the code is never replaced by a deploy. */
+  #statesInDeploy: number | null = null;
+  /** The bytes of the buffers in this thread, as of the last measurement of the process. */
+  #bufferBytes = 0;
   /**
    * `share` is the lowest share of the process's limit that was in use since the last forced collection. Growth is
    * measured from there. `hasCopy` says whether a second copy of the state existed at that collection.
    */
   #lowest = { share: 0, hasCopy: false };
   #profiler = startProfiler();
-  #appliedBytes = 0;
   #samples = 0;
   #usedBytes = 0;
-  /** The bytes of heap pages when `sample` last forced a collection. Reset to 0 once the heap has shrunk a lot. */
+  /** The bytes of heap pages when `#sample` last forced a collection. Reset to 0 once the heap has shrunk a lot. */
   #collectedAt = 0;
 
   /** Create the meter before the state machine, so that all the machine's native memory counts as state. */
@@ -115,23 +141,29 @@ export class MemoryMeter {
   runs(program: Program): void {
     const isNative = 'text' in program && (program.packages.length > 0 || program.text.includes('node:sqlite'));
     this.#need.hasNativeState = isNative || getEnvironmentData(SHARES_PROCESS) !== true;
+    if ('text' in program) this.#statesInDeploy = STATES_IN_DEPLOY.ofUser;
+    else this.#statesInDeploy = program.version === undefined ? null : STATES_IN_DEPLOY.builtIn;
   }
 
   /**
-   * Measures memory if a measurement is due. Call this after each task with the size of its commands, or with 0 for
-   * queries, which also produce garbage. Throws if this state is a second copy and the process has no room for it.
+   * Measures memory. Call this after each task, because even a small command or a query can allocate much.
+   * Throws if this state is a second copy and the process has no room for it.
    */
-  worked(bytes: number): void {
-    // Measure the process at time intervals, not by bytes, because a small command can allocate much native memory.
+  worked(): void {
+    // A sample of the heap costs a microsecond. Measuring the process costs far more, so that happens at intervals.
     if (this.#system.now() - this.#polledAt >= this.#gauge.pollMillis) this.#watchProcess();
-    this.#appliedBytes += Math.max(bytes, MIN_TASK_BYTES);
-    if (this.#appliedBytes < SAMPLE_BYTES) return;
-    this.#appliedBytes = 0;
-    this.sample();
+    this.#sample();
+  }
+
+  /** Measures memory after the state has been restored. */
+  restored(): void {
+    this.#deferredBytes = this.measureDeferredBytes();
+    this.#sample();
+    this.#watchProcess();
   }
 
   /** Updates the heap's share from the latest full collection. Forces a collection if the heap is nearly full. */
-  sample(): void {
+  #sample(): void {
     const { objects, pages, outside } = readNow();
     const dueBytes = Math.max(NEARLY_ALL * this.#heapBytes, this.#collectedAt + 2 * STEP * this.#heapBytes);
     // Reading the spaces is slower than reading the totals, so the totals are compared first.
@@ -142,7 +174,12 @@ export class MemoryMeter {
       return;
     }
     const usedBytes = objects + outside;
-    if (++this.#samples < MAX_SAMPLES && Math.abs(usedBytes - this.#usedBytes) < STEP * this.#heapBytes) return;
+    if (this.#mayExceedQuota(usedBytes)) {
+      this.collect();
+      return;
+    }
+    const stepBytes = STEP * Math.min(this.#heapBytes, this.quotaBytes ?? this.#heapBytes);
+    if (++this.#samples < MAX_SAMPLES && Math.abs(usedBytes - this.#usedBytes) < stepBytes) return;
     this.#samples = 0;
     this.#usedBytes = usedBytes;
     const { statistics } = this.#profiler.stop();
@@ -153,7 +190,21 @@ export class MemoryMeter {
     const young = last.heapSpaceStatistics.find(({ spaceName }) => spaceName === YOUNG_SPACE);
     const youngRoom = young === undefined ? 0 : young.spaceSize - young.spaceUsedSize;
     this.#noteHeap(usedHeapSize, totalHeapSize - youngRoom);
+    // Buffers are freed some time after a collection, so only a forced collection may find the quota full.
+    const ownBytes = usedHeapSize + outside + this.#deferredBytes - this.#baseBytes;
+    if (ownBytes < Math.max(this.#ownBytes, FULL_SHARE * (this.quotaBytes ?? 0))) this.#ownBytes = ownBytes;
     this.#show();
+  }
+
+  /**
+   * Whether the state may have filled its quota since the last collection. Young objects are left out, and the state must
+   * have grown by some STEPs, because garbage would otherwise force one collection after another near the limit.
+   */
+  #mayExceedQuota(usedBytes: number): boolean {
+    if (this.quotaBytes === null) return false;
+    const dueBytes = Math.max(FULL_SHARE * this.quotaBytes, this.#ownBytes + 4 * STEP * this.quotaBytes);
+    const bytes = usedBytes + this.#deferredBytes - this.#baseBytes;
+    return bytes > dueBytes && bytes - (youngSpace()?.space_used_size ?? 0) > dueBytes;
   }
 
   /** Collects all garbage now, and measures memory again. Blocks the thread for about 0.5 s per GiB of state. */
@@ -161,8 +212,9 @@ export class MemoryMeter {
     this.#gauge.isCollecting = true;
     this.#system.collectGarbage();
     this.#gauge.isCollecting = false;
-    const { objects, pages } = readNow();
+    const { objects, pages, outside } = readNow();
     this.#noteHeap(objects, pages - youngRoomNow());
+    this.#ownBytes = objects + outside + this.#deferredBytes - this.#baseBytes;
     this.#noteProcess(this.#system.limitBytes); // the limit of a container can be changed while it runs
     this.#lowest = { share: this.#processUse.share, hasCopy: this.#gauge.hostUse.hasCopy };
     this.#show();
@@ -196,9 +248,18 @@ export class MemoryMeter {
     this.#polledAt = this.#system.now();
     try {
       const limit = readLimit();
-      const neededBytes = this.#need.bytesAt(this.#readProcess(), this.kind === 'copied');
-      this.#processUse = { share: neededBytes / limit, limitBytes: limit };
-      this.#gauge.headroomBytes = FULL_SHARE * limit - neededBytes;
+      const { isBesideShards } = this.#gauge;
+      // The native memory of a process with several shards includes their heaps, and cannot be attributed to one shard.
+      if (isBesideShards || this.quotaBytes !== null) this.#need.hasNativeState = false;
+      const reading = this.#readProcess();
+      const neededBytes = this.#need.bytesAt(reading, this.kind === 'copied') + this.#deferredBytes;
+      const isWithinShare =
+        isBesideShards &&
+        this.kind !== 'copy' &&
+        reading.threadBytes + this.#deferredBytes <= FIRST_MACHINE_SHARE * limit;
+      const fullShare = this.quotaBytes !== null || isWithinShare ? ABANDON_COPY_SHARE : FULL_SHARE;
+      this.#processUse = { share: (neededBytes / limit) * (FULL_SHARE / fullShare), limitBytes: limit };
+      this.#gauge.headroomBytes = fullShare * limit - neededBytes;
     } catch (error) {
       if (!isShortage(error)) throw error;
     }
@@ -206,6 +267,7 @@ export class MemoryMeter {
 
   #readProcess(): ProcessReading {
     const { pages, outside } = readNow();
+    this.#bufferBytes = outside;
     return { residentBytes: this.#system.residentBytes(), threadBytes: pages + outside, ...this.#gauge.hostUse };
   }
 
@@ -215,11 +277,29 @@ export class MemoryMeter {
    */
   #noteHeap(objects: number, pages: number): void {
     if (pages < NEARLY_ALL * NEARLY_ALL * this.#heapBytes) this.#collectedAt = 0;
+    this.#deferredBytes = this.measureDeferredBytes();
     this.#heapUse = { share: (objects + pages) / 2 / this.#heapBytes, limitBytes: this.#heapBytes };
   }
 
   #show(): void {
-    this.#gauge.show(this.#heapUse.share > this.#processUse.share ? this.#heapUse : this.#processUse);
+    const heapUse = { ...this.#heapUse, share: this.#heapUse.share + this.#deferredBytes / this.#heapBytes };
+    const use = heapUse.share > this.#processUse.share ? heapUse : this.#processUse;
+    const { quotaBytes } = this;
+    // A shard shows its own quota, unless another limit is nearer and is reached.
+    const ownShare = quotaBytes === null ? 0 : Math.max(1, this.#ownBytes) / quotaBytes;
+    const showsQuota = quotaBytes !== null && (use.share < FULL_SHARE || ownShare > use.share);
+    this.#gauge.show(showsQuota ? { share: ownShare, limitBytes: quotaBytes, isQuota: true } : use);
+    this.#gauge.deployUse = this.#deployUse(heapUse.share * this.#heapBytes);
+  }
+
+  /** Returns the size of the state, and the size at which its copies would fill the process or one thread's heap. */
+  #deployUse(stateHeapBytes: number): BoundUse | null {
+    const states = this.#statesInDeploy;
+    if (states === null) return null;
+    const used = stateHeapBytes + this.#bufferBytes + this.#need.nativeBytes;
+    const inProcess = (ABANDON_COPY_SHARE * this.#processUse.limitBytes - this.#need.unrelatedBytes) / states;
+    const inHeap = this.#heapBytes / (states - 1) + (used - stateHeapBytes);
+    return { used: Math.round(used), limit: Math.max(1, Math.round(Math.min(inProcess, inHeap))) };
   }
 }
 
@@ -233,9 +313,13 @@ function readNow(): Reading {
  * generation, and with `--max-semi-space-size` they can exceed that limit. Young objects count, because they may stay.
  */
 function youngRoomNow(): number {
-  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === YOUNG_SPACE);
+  const young = youngSpace();
   return young === undefined ? 0 : young.space_size - young.space_used_size;
 }
+
+const bytesIn = ({ objects, outside }: Reading): number => objects + outside;
+
+const youngSpace = () => getHeapSpaceStatistics().find(({ space_name }) => space_name === YOUNG_SPACE);
 
 function startProfiler(): GCProfiler {
   const profiler = new GCProfiler();

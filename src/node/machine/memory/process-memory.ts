@@ -14,6 +14,9 @@ import { isShortage } from '../../../base/shortage.ts';
  */
 export const SHARES_PROCESS = 'scriptorium:shares-process';
 
+/** The share of a process's memory that the default quotas of named machines leave to the state of shard 0. */
+export const FIRST_MACHINE_SHARE = 1 / 4;
+
 /** Returns the text of a file; empty if it is missing or forbidden. Throws if there is no descriptor for it. */
 type Read = (file: string) => string;
 
@@ -77,7 +80,7 @@ export interface ProcessReading {
 
 /**
  * Estimates how much memory the process needs at its peak. That is its current memory plus the size of the state,
- * because a snapshot or a deploy makes a second copy of the state. The size of the state is the sum of:
+ * if each snapshot makes a second copy of the state. The size of the state is the sum of:
  * - the heap and buffers of the state machine's thread;
  * - the state's native memory, which lies outside all JavaScript heaps, such as a database in a native library.
  */
@@ -96,9 +99,19 @@ export class ProcessNeed {
     this.#baseBytes = this.#otherBytes - hostBytes;
   }
 
+  /** The native memory that is attributed to the state, as of the last reading. */
+  get nativeBytes(): number {
+    return this.#nativeBytes;
+  }
+
+  /** The memory that belongs neither to the state nor to its thread, as of the last reading. */
+  get unrelatedBytes(): number {
+    return this.#otherBytes - this.#nativeBytes;
+  }
+
   /**
-   * Returns the peak need in bytes, given a new reading. `isCopied` is false if no second copy of this state is ever
-   * made. The need is then just the current memory.
+   * Returns the peak need in bytes, given a new reading. `isCopied` is false if snapshots make no second copy of this
+   * state. The need is then just the current memory.
    */
   bytesAt({ residentBytes, threadBytes, hostBytes, hasCopy }: ProcessReading, isCopied: boolean): number {
     const otherBytes = residentBytes - threadBytes;

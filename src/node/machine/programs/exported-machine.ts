@@ -11,7 +11,8 @@ export const DEFINED_MACHINE_KEY = 'scriptorium/machine#defineMachine';
  */
 export const DEFINED_MACHINE = Symbol.for(DEFINED_MACHINE_KEY);
 
-const isDefined = (value: unknown): boolean => typeof value === 'function' && DEFINED_MACHINE in value;
+/** Whether `value` is a factory that `defineMachine` has made. */
+export const isDefined = (value: unknown): boolean => typeof value === 'function' && DEFINED_MACHINE in value;
 
 /**
  * Returns the state machine that a module exports, or undefined unless there is exactly one candidate. The candidates

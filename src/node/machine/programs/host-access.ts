@@ -19,10 +19,10 @@ import { resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Esbuild } from './esbuild.ts';
 
-const HOST_GLOBALS = ['process', 'navigator', 'fetch', 'WebSocket', 'localStorage'];
+export const HOST_GLOBALS = ['process', 'navigator', 'fetch', 'WebSocket', 'localStorage'];
 const GLOBAL_OBJECTS = ['globalThis', 'global'];
 /** The properties of `process` that are allowed, because they bring no data into the state machine. */
-const ALLOWED_PROCESS_PROPERTIES = ['stdout', 'stderr', 'emitWarning', 'exit'];
+export const ALLOWED_PROCESS_PROPERTIES = ['stdout', 'stderr', 'emitWarning', 'exit'];
 /**
  * The Node.js modules that a machine may import. Most only compute. The others offer clocks, randomness or timers,
  * whose use is guarded at run time.

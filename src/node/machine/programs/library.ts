@@ -34,6 +34,8 @@ export interface CodeSource {
   readonly name?: string;
   /** Set only for a built-in state machine, which has a version number and is not bundled. */
   readonly version?: number;
+  /** The oldest version that the module of a built-in state machine can still behave as. Default: only `version`. */
+  readonly oldestVersion?: number;
   /** The bundle of `module`, if the caller already has it. */
   readonly bundle?: Bundle | undefined;
   /** The state machine's settings. If they are absent, `bundle` keeps its own settings. */
@@ -81,15 +83,20 @@ export class CodeLibrary {
 
   /** Bundles the module if necessary. Rejects with STATE_MACHINE_FAILED if a file is missing or has an error. */
   static async open(
-    { module, name, version, bundle: given, settings }: CodeSource,
+    { module, name, version, oldestVersion, bundle: given, settings }: CodeSource,
     onPath?: (path: string) => void,
   ): Promise<CodeLibrary> {
     const file = plainName(name ?? decodeURIComponent(basename(module.pathname)));
     const settingsText = encodeSettings(settings);
     if (version !== undefined && settingsText !== undefined)
       throw new ScriptoriumError('BAD_OPTION', `the state machine "${file}" takes no settings; leave them out`);
-    if (version !== undefined)
-      return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, { module: module.href });
+    if (version !== undefined) {
+      const program = { module: module.href, ...(oldestVersion !== undefined && { version }) };
+      const earlierHashes: string[] = [];
+      for (let earlier = oldestVersion ?? version; earlier < version; earlier++)
+        earlierHashes.push(hashOfVersion(earlier));
+      return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, program, earlierHashes);
+    }
     const code = given ?? (await bundleModule(module, onPath));
     const bundle = settings === undefined ? code : withSettings(code, settingsText);
     const earlier = (await runtimeOf(bundle))?.earlierSeals(bundle.text);
@@ -105,7 +112,8 @@ export class CodeLibrary {
   /**
    * Whether `code` was made from the same source as the worker's own code. The two hashes need not be equal, because a
    * bundle's hash also covers the version of scriptorium's runtime (`MachineRuntime`). So the hashes that the worker's
-   * source would get with earlier versions of the runtime are accepted too.
+   * source would get with earlier versions of the runtime are accepted too. So are the earlier versions of a built-in
+   * state machine that its module can still behave as.
    */
   isOwnSource(code: MachineCode): boolean {
     return isSameCode(code, this.own) || this.#earlierHashes.includes(code.hash);
@@ -114,7 +122,9 @@ export class CodeLibrary {
   /** Returns the program for `code`. Rejects with CODE_MISSING if neither this worker nor the scribes can supply it. */
   async programOf(code: OfferedCode): Promise<Program> {
     if (isSameCode(code, this.own)) return this.#program;
-    if (versionOf(code) !== null || versionOf(this.own) !== null) {
+    const version = versionOf(code);
+    if (version !== null && 'module' in this.#program && this.isOwnSource(code)) return { ...this.#program, version };
+    if (version !== null || versionOf(this.own) !== null) {
       const message = `the log is for ${describeCode(code)}, and this worker has ${describeCode(this.own)}`;
       throw new ScriptoriumError('CODE_MISSING', `${message}; start the worker with the program that wrote the log`);
     }

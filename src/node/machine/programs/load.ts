@@ -28,7 +28,10 @@ let loads = 0;
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {
-  if ('module' in program) return (await import(program.module)).default;
+  if ('module' in program) {
+    const builtIn = await import(program.module);
+    return program.version === undefined ? builtIn.default : builtIn.factoryOfVersion(program.version);
+  }
   const path = fileURLToPath(home);
   const directory = dirname(existsSync(path) ? realpathSync(path) : path);
   const name = `bundle-${program.hash}`;

@@ -1,9 +1,7 @@
 /**
- * Scans the committed log on this disk for bulk batches: batches that carry an out-of-line value or the plan of a data
- * blob. The scanner reads only each batch's stub (its header), never the content.
- * - An out-of-line value is not copied. Its position in a journal segment is registered as a part of its data blob,
- *   and the journal is prevented from reusing that segment (storage/blobs/kept-segments.ts).
- * - A plan is passed to assembler.ts, which builds the data blob.
+ * Scans the committed log on this disk for the bulk batches that carry out-of-line values. The scanner reads only each
+ * batch's stub (its header), never the content. A value is not copied. Its position in a journal segment is registered
+ * as a part of its data blob, and the journal is prevented from reusing that segment (storage/blobs/kept-segments.ts).
  *
  * Before the scribe drops entries from its log, it calls `keep()`, which makes the registered positions durable.
  *
@@ -40,8 +38,6 @@ export interface ScannerOptions {
   has(entry: EntryId): boolean;
   /** True if this scribe should store the data blob with this id. */
   wants(dataBlob: number): boolean;
-  /** Called for each plan that is found, with the id of the data blob to build and the plan's log index. */
-  planned(dataBlob: number, index: Index): void;
 }
 
 export class BulkScanner {
@@ -182,15 +178,16 @@ export class BulkScanner {
     }
   }
 
-  /** Processes the bulk batch at `index`: passes on its plan, or registers its out-of-line value. */
+  /** Registers the out-of-line value in the bulk batch at `index`. */
   async #take(index: Index): Promise<void> {
-    const { entries, files, wants, planned } = this.#options;
+    const { entries, files, wants } = this.#options;
     const bulk = await bulkAt(entries, index);
     if (bulk !== 'damaged') this.#damaged.delete(index);
     else if (!this.#damaged.has(index)) this.#damaged.set(index, systemClock.now());
     if (typeof bulk === 'string') return;
     const { kind, run } = bulk;
-    if (kind === 'plan') return planned(run.dataBlob, index);
+    // Only earlier builds have logged plans. If a plan's data blob is in use, a quorum has it, and repair fetches it.
+    if (kind === 'plan') return;
     this.#lastDataBlob = Math.max(this.#lastDataBlob, run.dataBlob === 0 ? index : run.dataBlob);
     if (run.blocks === 0 || !wants(run.dataBlob)) return;
     await files.kept.hold(run.segment);

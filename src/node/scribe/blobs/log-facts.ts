@@ -23,7 +23,7 @@ export function factsOfLog(
   addressesIn: (configuration: Configuration) => readonly string[],
 ) {
   /** The newest configuration that this scribe knows of. It may not be in this scribe's log yet. */
-  const newest = () => driver.core.peers.configuration;
+  const newest = () => driver.configurations.peers.configuration;
   return {
     logStart: () => store.state().logStart.index,
     tail: () => driver.core.tail.index,
@@ -37,7 +37,7 @@ export function factsOfLog(
       return entry.index <= log.logStart.index || (entry.index <= driver.core.durableTail.index && reaches(log, entry));
     },
     coldThrough: () => newest().coldThrough ?? 0,
-    loggedColdThrough: () => driver.core.configuration.configuration.coldThrough ?? 0,
+    loggedColdThrough: () => driver.configurations.configuration.configuration.coldThrough ?? 0,
     hasTiering: () => newest().archive?.tiering === true,
     peers: () => (driver.core.mayStore ? addressesIn(newest()) : null),
     enough: () => {

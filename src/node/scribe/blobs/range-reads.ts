@@ -1,7 +1,8 @@
 /**
- * Serves requests to read ranges of blobs, from clients, workers and other scribes. The native addon reads from the
- * disk straight into the buffer from which the reply is sent. All readers share one limit on the blocks that are being
- * read, so that many readers cannot delay the writes of the log.
+ * Serves the requests to read ranges of blobs that the addon does not answer itself (native-reads.ts): those on links
+ * that are not native, those for snapshots and bundles, and those whose blocks are absent or damaged. The disk fills
+ * the buffer from which the reply is sent. All readers share one limit on the blocks that are being read, so that many
+ * readers cannot delay the writes of the log.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { Semaphore } from '../../../base/concurrency.ts';

@@ -18,6 +18,8 @@ const KEY_MILLIS = 30_000;
 const KEY_BYTES = 32;
 
 export class ReadTokenKeys {
+  /** Called with each new key, and with the time for which that key is accepted. */
+  onNewKey: (key: Uint8Array, validMillis: number) => void = () => {};
   readonly #clock: Pick<Clock, 'now'>;
   /** The current key and the previous key, in that order, each with the time of its creation. */
   #keys: readonly { readonly key: Uint8Array; readonly since: number }[] = [];
@@ -33,6 +35,7 @@ export class ReadTokenKeys {
     if (newest !== undefined && now - newest.since < KEY_MILLIS) return newest.key;
     const key = Buffer.from(randomHex(KEY_BYTES), 'hex');
     this.#keys = [{ key, since: now }, ...this.#keys.slice(0, 1)];
+    this.onNewKey(key, 2 * KEY_MILLIS);
     return key;
   }
 

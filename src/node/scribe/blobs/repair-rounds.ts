@@ -15,27 +15,35 @@ import type { Piece } from '../../../wire/blob.ts';
 const SOON_MILLIS = 200;
 /** The pause doubles with each round, up to this limit. */
 const MAX_PAUSE_MILLIS = 10_000;
+/** The limit for an idle shard. Each round asks all other scribes, and a disk may have dozens of idle shards. */
+const MAX_IDLE_PAUSE_MILLIS = 120_000;
 /** After a failed round, the pause is at least as long as that round took, within these bounds. */
 const MIN_RETRY_MILLIS = 1000;
 const MAX_RETRY_MILLIS = 60_000;
 /** The rate limit for fetching: 48 MiB/s. This leaves most of the bandwidth of a disk or a gigabit link for the log. */
 const FETCH_BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 
-/** Runs one round, and resolves with the errors that occurred. One blob that fails does not stop work on the others. */
-type Round = () => Promise<readonly unknown[]>;
+/**
+ * Runs one round, and resolves with the errors that occurred. One blob that fails does not stop work on the others.
+ * `isNextSoon` is false if the long pause of an idle shard follows.
+ */
+type Round = (isNextSoon: boolean) => Promise<readonly unknown[]>;
 
 export class RepairRounds {
   readonly #stopping = new AbortController();
   readonly signal: AbortSignal = this.#stopping.signal;
   readonly #round: Round;
   readonly #alarms: Alarms;
+  readonly #isIdle: () => boolean;
   #pauseMillis = SOON_MILLIS;
   #retryAt = 0;
   #isRunning = false;
   #hasFailed = false;
   #cancel = (): void => {};
 
-  constructor(alarms: Alarms, round: Round) {
+  /** @param isIdle Is called before each round. If it returns true, the pause after that round may be longer. */
+  constructor(alarms: Alarms, round: Round, isIdle = (): boolean => false) {
+    this.#isIdle = isIdle;
     this.#round = round;
     this.#alarms = alarms.until(this.signal);
     this.#later();
@@ -80,9 +88,10 @@ export class RepairRounds {
     this.#cancel = systemClock.setTimer(Math.max(this.#pauseMillis, this.#retryAt - systemClock.now()), async () => {
       assert(!this.#isRunning, 'rounds of repair never overlap');
       const since = systemClock.now();
-      this.#pauseMillis = Math.min(2 * this.#pauseMillis, MAX_PAUSE_MILLIS);
+      this.#pauseMillis = Math.min(2 * this.#pauseMillis, this.#isIdle() ? MAX_IDLE_PAUSE_MILLIS : MAX_PAUSE_MILLIS);
       this.#isRunning = true;
-      const [error] = await this.#round().catch((failure: unknown) => [failure]);
+      const isNextSoon = this.#pauseMillis <= MAX_PAUSE_MILLIS;
+      const [error] = await this.#round(isNextSoon).catch((failure: unknown) => [failure]);
       this.#isRunning = false;
       const now = systemClock.now();
       if (error === undefined) this.#alarms.clear(FAILING_REPAIR);

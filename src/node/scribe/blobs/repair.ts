@@ -2,6 +2,7 @@
  * Keeps a scribe's blobs complete, without the help of a leader. It has two jobs:
  * - Repair runs in rounds (repair-rounds.ts). Each round lists the blobs of the other scribes, and fetches those that
  *   are missing or damaged here: first the objects (snapshots and bundles of code), and then the data blobs.
+ *   Of a snapshot's chunks, only those are fetched that this disk lacks.
  *   Data blobs of which this disk has no complete copy are fetched several at a time, and as fast as possible. A scribe
  *   that was slower than the writers would never catch up. All other repairs have a rate limit.
  * - Scrubbing slowly reads all local blobs, over and over, to find damage while another scribe still has a good copy.
@@ -29,7 +30,7 @@ import {
   newestCatalog,
 } from '../../../net/rpc/data-blobs.ts';
 import { describeObject, listObjects, piecesOfObject } from '../../../net/rpc/objects.ts';
-import { withPeers } from '../../../net/rpc/peers.ts';
+import { Peers } from '../../../net/rpc/peers.ts';
 import type { Access } from '../../../net/security.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
@@ -37,11 +38,18 @@ import { codeOf } from '../../../storage/file-errors.ts';
 import { BLOB_BLOCK_BYTES, type BlobId, type Piece } from '../../../wire/blob.ts';
 import type { ListedObject } from '../../../wire/blob-protocol.ts';
 import { WrongHash } from '../../../wire/checked-blocks.ts';
-import type { ObjectId, Verification } from '../../../wire/objects.ts';
-import type { DataBlobAssembler } from './assembler.ts';
+import {
+  chunksOf,
+  manifestOf,
+  type ObjectId,
+  type Totals,
+  totalsOf,
+  type Verification,
+} from '../../../wire/objects.ts';
+import type { Chunk } from '../../../wire/snapshot.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
-import type { DataBlobKeeper } from './data-blob-keeper.ts';
-import type { ObjectKeeper, ObjectKeeperOptions } from './object-keeper.ts';
+import type { DataBlobRetention } from './data-blob-retention.ts';
+import type { BlobKeeper, KeeperOptions } from './keeper.ts';
 import { RepairRounds } from './repair-rounds.ts';
 
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
@@ -75,7 +83,13 @@ const indexOf = ({ verified }: ListedObject): number => verified?.snapshot.id.in
  */
 const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instanceof WrongHash);
 
-export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
+/** Returns all items, beginning at an arbitrary one and wrapping around. */
+function rotated<Item>(items: readonly Item[]): readonly Item[] {
+  const first = systemClock.wallMillis() % Math.max(1, items.length);
+  return [...items.slice(first), ...items.slice(0, first)];
+}
+
+export interface RepairOptions extends Pick<KeeperOptions, 'takes'> {
   readonly access: Access;
   readonly log: Logger;
   readonly alarms: Alarms;
@@ -95,9 +109,8 @@ interface RepairParts {
   readonly options: RepairOptions;
   readonly files: BlobFiles;
   readonly labels: ObjectStore;
-  readonly objects: ObjectKeeper;
-  readonly dataBlobs: DataBlobKeeper;
-  readonly assembler: DataBlobAssembler;
+  readonly keeper: BlobKeeper;
+  readonly dataBlobs: DataBlobRetention;
   readonly scanner: BulkScanner;
 }
 
@@ -116,17 +129,22 @@ export class BlobRepair {
    */
   hasCaughtUp = false;
   readonly #store: RepairParts;
+  readonly #links: Peers;
   #cancelScrub = (): void => {};
+  /** The holder of the pins on the chunks of `missingObjects`. */
+  #pinHolder = {};
 
   constructor(store: RepairParts) {
-    const { access, alarms, peers, isJoining } = store.options;
+    const { access, alarms } = store.options;
     this.#store = store;
-    this.rounds = new RepairRounds(alarms, async () => {
-      const addresses = peers();
-      if (addresses === null) return [];
-      const repairing = withPeers(access, addresses, this.rounds.signal, (links) => this.#repairFrom(links));
-      return await repairing.finally(() => isJoining() && this.rounds.soon());
-    });
+    let scanned = 0;
+    const isIdle = (): boolean => {
+      const hasGrown = store.scanner.scanned > scanned;
+      scanned = store.scanner.scanned;
+      return store.files.folder.shard !== 0 && !hasGrown && this.hasCaughtUp;
+    };
+    this.rounds = new RepairRounds(alarms, (isNextSoon) => this.#round(isNextSoon), isIdle);
+    this.#links = new Peers(access, this.rounds.signal);
     void this.#scrub();
   }
 
@@ -136,22 +154,43 @@ export class BlobRepair {
   }
 
   /**
-   * True if this scribe needs the data blob, and its copy is absent or incomplete. False if assembler.ts is about to
-   * build the data blob. Also false for a damaged copy, which the status lists as damaged and not as missing.
+   * True if this scribe needs the data blob, and its copy is absent or incomplete. False for a damaged copy, which
+   * the status lists as damaged and not as missing.
    */
   isShortOf({ id, size }: Pick<FoundDataBlob, 'id' | 'size'>): boolean {
-    const { files, dataBlobs, assembler } = this.#store;
+    const { files, dataBlobs } = this.#store;
     const copy = files.find(id);
-    if (!dataBlobs.wants(id) || assembler.isPlanned(id)) return false;
+    if (!dataBlobs.wants(id)) return false;
     return copy === undefined || (!copy.isDamaged && (!copy.isWhole || copy.blocks * BLOB_BLOCK_BYTES < size));
   }
 
   /**
-   * Runs one round against the other scribes, and returns its errors. A scribe that does not answer is not an error
+   * Runs one round. Most rounds find nothing to do, and new TLS handshakes would be nearly all of their cost. So the links
+   * stay open after such a round. After any other round they are closed, which ends the calls that nobody waits for.
+   */
+  async #round(isNextSoon: boolean): Promise<readonly unknown[]> {
+    const { peers, isJoining } = this.#store.options;
+    const addresses = peers();
+    const fetchedBefore = this.fetchedBytes;
+    let kept: readonly string[] = [];
+    try {
+      if (addresses === null) return [];
+      const { failures, haveAllAnswered } = await this.#repairFrom(this.#links.at(addresses));
+      if (isNextSoon && haveAllAnswered && failures.length === 0 && this.fetchedBytes === fetchedBefore)
+        kept = addresses;
+      return failures;
+    } finally {
+      this.#links.keepOnly(kept);
+      if (addresses !== null && isJoining()) this.rounds.soon();
+    }
+  }
+
+  /**
+   * Fetches what is missing from the other scribes, and returns the errors. A scribe that does not answer is not an error
    * here, because the cluster's status already reports that scribe as unreachable.
    */
-  async #repairFrom(links: readonly BlobHolder[]): Promise<readonly unknown[]> {
-    const { files, labels, objects, options } = this.#store;
+  async #repairFrom(links: readonly BlobHolder[]): Promise<{ failures: unknown[]; haveAllAnswered: boolean }> {
+    const { files, labels, keeper, options } = this.#store;
     const errors: unknown[] = [];
     const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
     const enough = options.enough();
@@ -161,27 +200,51 @@ export class BlobRepair {
       .filter(({ verified }) => verified === null || options.takes(verified.snapshot));
     for (const { id, verified } of listed)
       if (verified !== null && labels.find(id) !== undefined)
-        await attempt(objects.markVerified(id, verified.verification));
+        await attempt(keeper.markVerified(id, verified.verification));
     const wanted = this.#wantedObjects(listed);
-    if (described.answers.length > 0) this.missingObjects = wanted;
+    if (described.answers.length > 0) {
+      this.missingObjects = wanted;
+      this.#pinOnly(wanted.flatMap(({ verified }) => chunksOf(verified?.snapshot ?? null)));
+    }
     for (const object of labels.all)
       if (!labels.isWhole(object)) await attempt(this.#fetchObject(links, object.id, object.verification, 0));
     for (const object of wanted)
       await attempt(this.#fetchObject(links, object.id, object.verified?.verification ?? null, indexOf(object)));
+    // The chunks of a snapshot that does not fit must not keep the space from a smaller snapshot.
+    if (errors.some((error) => codeOf(error) === 'NO_SPACE')) this.#pinOnly([]);
+    else
+      this.#pinOnly(
+        this.missingObjects.flatMap(({ id, verified }) =>
+          labels.find(id) ? [] : chunksOf(verified?.snapshot ?? null),
+        ),
+      );
     const hasDataBlobs = await this.#repairDataBlobs(answers, Math.max(0, ...listed.map(indexOf)), errors);
     // RANGE_GONE is not a failure: the other scribes have deleted that blob since they listed it.
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const answered = Math.min(answers.length, described.answers.length);
+    const haveAllAnswered = answered === links.length;
     // With a commit quorum below a majority, half of the scribes may all lack a blob that a quorum has stored.
     const hasHeardEnough = answered >= Math.min(links.length, Math.max(enough, links.length / 2));
     this.hasCaughtUp = hasHeardEnough && hasDataBlobs && failures.every(isLost);
     // A file is "unknown" if its metadata is damaged, so that the scribe cannot tell what it holds. Delete unknown
     // files only when they cannot be needed: all scribes have answered, and no blob is missing here.
-    if (answered > 0 && answered === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
+    if (answered > 0 && haveAllAnswered && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();
     }
-    return failures;
+    return { failures, haveAllAnswered };
+  }
+
+  /**
+   * Replaces the pins of repair. They last from one round to the next, because a large snapshot may be superseded
+   * before it is fetched. The next round then needs only the chunks that the newer snapshot does not share with it.
+   */
+  #pinOnly(chunks: readonly Chunk[]): void {
+    const { labels } = this.#store;
+    const before = this.#pinHolder;
+    this.#pinHolder = {};
+    labels.pin(this.#pinHolder, chunks);
+    labels.unpin(before);
   }
 
   /** True if the start of the log was dropped, and this disk does not have the snapshot that replaces it. */
@@ -210,7 +273,7 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches one object.
+   * Fetches what this disk lacks of one object: first its chunks, and then its own blob.
    * @param covers For a snapshot that is new to this scribe, the last log index that it covers; otherwise 0. While the
    * local log ends before that index, the fetch has no rate limit, so that the scribe can catch up.
    */
@@ -220,18 +283,37 @@ export class BlobRepair {
     verification: Verification | null,
     covers: number,
   ): Promise<void> {
-    const { labels, objects, options } = this.#store;
+    const { labels, keeper, options } = this.#store;
     const damaged = labels.find(id);
     const descriptor = damaged?.descriptor ?? (await describeObject(holders, id));
     const { kind, bytes } = descriptor;
-    const pieces = this.#fetched(
-      piecesOfObject(this.#withOwn(id, holders), id, descriptor),
-      () => covers > options.tail(),
-    );
-    await objects.store(kind, pieces, () => ({ descriptor, verification }), { bytes, covers });
+    const piecesOf = (blob: string, totals: Totals) =>
+      this.#fetched(piecesOfObject(this.#withOwn(blob, holders), blob, totals), () => covers > options.tail());
+    const lacking = chunksOf(manifestOf(descriptor)).filter((chunk) => !labels.hasChunk(chunk));
+    const lacksOwn = damaged === undefined || !labels.hasBlob(id, bytes);
+    let neededBytes = lacking.reduce((sum, chunk) => sum + chunk.bytes, lacksOwn ? bytes : 0);
+    const labelOf = () => ({ descriptor, verification });
+    const lost: unknown[] = [];
+    try {
+      for (const chunk of lacking) {
+        // Go on after a chunk that cannot be read, because each of the other chunks also has one copy too few.
+        const known = { bytes: neededBytes, covers };
+        await keeper
+          .store({ kind: 'chunk', chunk, writer: this, known }, piecesOf(chunk.digest, totalsOf(chunk)))
+          .catch((error: unknown) =>
+            isCorrupt(error) || codeOf(error) === 'RANGE_GONE' ? lost.push(error) : Promise.reject(error),
+          );
+        neededBytes -= chunk.bytes;
+      }
+      if (lacksOwn && (damaged !== undefined || lost.length === 0))
+        await keeper.store({ kind, labelOf, known: { bytes, covers } }, piecesOf(id, descriptor));
+    } finally {
+      keeper.endChunks(this);
+    }
+    if (lost.length > 0) throw lost[0];
     if (damaged !== undefined) this.repaired.objects++;
     options.log.info(
-      { id, kind, bytes },
+      { id, kind, bytes, ...(lacking.length > 0 && { chunks: lacking.length }) },
       damaged ? 'a damaged object was repaired from the other scribes' : 'an object was copied to this disk',
     );
   }
@@ -243,7 +325,7 @@ export class BlobRepair {
    * @param covered The last log index that the newest snapshot of the other scribes covers.
    */
   async #repairDataBlobs(lists: readonly DataBlobList[], covered: number, errors: unknown[]): Promise<boolean> {
-    const { files, dataBlobs, scanner, options } = this.#store;
+    const { files, keeper, dataBlobs, scanner, options } = this.#store;
     await scanner.scan();
     dataBlobs.hear(newestCatalog(lists));
     const { found } = findDataBlobs(
@@ -254,8 +336,8 @@ export class BlobRepair {
       })),
       dataBlobs.catalog,
     );
-    // This scribe normally builds a data blob from its own log, when the scanner (bulk-scanner.ts) reaches the entries
-    // with the content. So a fetch is due only once the scanner has passed those entries. But a joining scribe may
+    // This scribe normally finds out-of-line values in its own log, when the scanner (bulk-scanner.ts) reaches their
+    // entries. So a fetch is due only once the scanner has passed those entries. But a joining scribe may
     // never receive the entries up to `covered`, because a snapshot replaces them. So it also fetches the data blobs
     // that began in those entries. (A data blob's id is the index of the entry in which it began.)
     const due = found.filter(
@@ -270,7 +352,7 @@ export class BlobRepair {
       ...files.dataBlobs,
     ].filter(({ id }) => !elsewhere.has(id) && !dataBlobs.isCold(id));
     const isWanted = (dataBlob: Pick<FoundDataBlob, 'id' | 'size'>): boolean =>
-      !dataBlobs.isArriving(dataBlob.id) &&
+      !keeper.isArriving(dataBlob.id) &&
       (this.isShortOf(dataBlob) || (dataBlobs.wants(dataBlob.id) && files.find(dataBlob.id)?.isDamaged === true));
     this.missingDataBlobs = [...due, ...nowhere].filter(isWanted);
     const gone = nowhere.find(isWanted);
@@ -291,7 +373,7 @@ export class BlobRepair {
       for (const dataBlob of queue) {
         this.rounds.signal.throwIfAborted();
         const comesBack =
-          dataBlobs.isCold(dataBlob.id) && !dataBlobs.wants(dataBlob.id) && !dataBlobs.isArriving(dataBlob.id);
+          dataBlobs.isCold(dataBlob.id) && !dataBlobs.wants(dataBlob.id) && !keeper.isArriving(dataBlob.id);
         if (comesBack ? dataBlob.size > spareBytes : !isWanted(dataBlob)) continue;
         spareBytes -= dataBlob.size;
         this.hasCaughtUp &&= isLittle();
@@ -320,7 +402,7 @@ export class BlobRepair {
    * - If it is damaged, the fetch fails, because only a complete copy may replace it.
    */
   async #fetchDataBlob({ id, size, sources }: FoundDataBlob, shared: Semaphore, isMissing: boolean): Promise<void> {
-    const { files, dataBlobs, options } = this.#store;
+    const { files, keeper, options } = this.#store;
     const { blocks = 0, isDamaged = false } = files.find(id) ?? {};
     const bytes = Math.max(size, blocks * BLOB_BLOCK_BYTES);
     if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of data blob ${id} is truncated`);
@@ -328,7 +410,7 @@ export class BlobRepair {
     const onLost = isDamaged ? undefined : () => (isWhole = false);
     const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost, shared });
     const isUrgent = (): boolean => isMissing || options.isJoining();
-    await dataBlobs.store(id, bytes, this.#fetched(pieces, isUrgent));
+    await keeper.store({ kind: 'dataBlob', id, size: bytes }, this.#fetched(pieces, isUrgent));
     if (!isWhole) await files.verify(id); // reading the lost blocks marks the new copy as damaged
     if (!isDamaged) return;
     this.repaired.dataBlobs++;
@@ -350,15 +432,19 @@ export class BlobRepair {
   }
 
   /**
-   * Runs one pass of the scrubber, and schedules the next. A pass reads the objects and then the data blobs. It begins
-   * at an arbitrary data blob, so that a scribe that is often restarted still reads all of them over time.
+   * Runs one pass of the scrubber, and schedules the next. A pass reads the objects, the chunks and the data blobs. It
+   * begins at an arbitrary chunk and data blob, so that a scribe that is often restarted still reads all over time.
    */
   async #scrub(): Promise<void> {
     const { files, labels, options } = this.#store;
     const logStart = options.logStart();
     // Skip data blobs whose out-of-line values are still in the log, because the journal scrubs those.
     const dataBlobs = files.dataBlobs.filter(({ lastIndex }) => lastIndex <= logStart);
-    const first = systemClock.wallMillis() % Math.max(1, dataBlobs.length);
+    const blobs: readonly { readonly id: BlobId; readonly totals?: Totals }[] = [
+      ...labels.all.map(({ id, descriptor }) => ({ id, totals: descriptor })),
+      ...rotated(labels.chunks).map((chunk) => ({ id: chunk.digest, totals: totalsOf(chunk) })),
+      ...rotated(dataBlobs),
+    ];
     const since = systemClock.now();
     let maxMillis = MAX_SCRUB_STEP_MILLIS;
     const throttle = (bytes: number) => {
@@ -374,8 +460,8 @@ export class BlobRepair {
       hasFailed = true;
       options.alarms.raise(FAILING_JOB, key, { key, cause });
     };
-    for (const { id } of [...labels.all, ...dataBlobs.slice(first), ...dataBlobs.slice(0, first)]) {
-      await files.verify(id, throttle, labels.find(String(id))?.descriptor).catch(failed);
+    for (const { id, totals } of blobs) {
+      await files.verify(id, throttle, totals).catch(failed);
       if (this.rounds.signal.aborted) return;
     }
     await files.folder.scrub(this.rounds.signal).catch(failed);

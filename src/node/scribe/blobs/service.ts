@@ -4,14 +4,23 @@
  * shared blob store (store.ts). When the link closes, the service abandons the link's unfinished uploads, and releases
  * the blobs that were protected from deletion for that link.
  */
+import { BufferPool } from '../../../base/buffer-pool.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
 import { type BlobId, blocksIn, checked, type Piece, pieceIn } from '../../../wire/blob.ts';
 import type { BlobAnswer, BlobCall, ListedObject, NewBlob } from '../../../wire/blob-protocol.ts';
 import { blocksTouchedBy } from '../../../wire/data-blob.ts';
-import { codeHashOf, type Descriptor, MAX_BLOCKS, type ObjectId, type Verification } from '../../../wire/objects.ts';
+import {
+  codeHashOf,
+  type Descriptor,
+  type Label,
+  MAX_BLOCKS,
+  type ObjectId,
+  type Verification,
+} from '../../../wire/objects.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
+import { IncomingChunks } from './incoming-chunks.ts';
 import type { RangeReceiver } from './range-reads.ts';
 import type { BlobStore } from './store.ts';
 
@@ -19,14 +28,18 @@ import type { BlobStore } from './store.ts';
  * An upload is abandoned if nothing arrives for this long, even if its link stays open. Snapshots get the most time,
  * because a state machine may be slow to produce the next block.
  */
-const ABANDONED_MILLIS = { dataBlob: 10_000, bundle: 60_000, snapshot: 300_000 };
+const ABANDONED_MILLIS = { dataBlob: 10_000, bundle: 60_000, chunk: 60_000, snapshot: 300_000 };
 const MAX_UPLOADS = 16;
+/** The buffers in which uploaded pieces wait for the disk. */
+const waitingPieces = new BufferPool(4 * 1024 * 1024);
 
 /** Queues the pieces of one uploaded blob as they arrive on the link, until the disk has written them. */
 class Upload {
   /** Settles when the blob is durable, or has failed. */
   readonly stored: Promise<void>;
   readonly #blob: NewBlob;
+  /** The declared size of a data blob or a chunk. Null for an object, whose size is known only at its end. */
+  readonly #size: number | null;
   /** The pieces that wait to be written. Null marks the end of the blob. */
   readonly #queue: ({ readonly piece: Piece; readonly written: () => void } | null)[] = [];
   #blocks = 0;
@@ -34,15 +47,21 @@ class Upload {
   #wake = (): void => {};
   #isAbandoned = false;
 
-  constructor({ dataBlobs, objects }: BlobStore, blob: NewBlob, isCompacted: boolean) {
+  constructor({ keeper }: BlobStore, chunks: IncomingChunks, blob: NewBlob, isCompacted: boolean) {
     this.#blob = blob;
-    this.stored =
-      blob.kind === 'dataBlob'
-        ? dataBlobs.store(blob.id, blob.size, this.#pieces(), isCompacted)
-        : objects.store(blob.kind, this.#pieces(), () => {
-            assert(this.#descriptor !== null, 'an uploaded object is labelled only after `complete` has described it');
-            return { descriptor: this.#descriptor, verification: null };
-          });
+    this.#size = blob.kind === 'dataBlob' ? blob.size : blob.kind === 'chunk' ? blob.bytes : null;
+    const labelOf = (): Label => {
+      assert(this.#descriptor !== null, 'an uploaded object is labelled only after `complete` has described it');
+      return { descriptor: this.#descriptor, verification: null };
+    };
+    if (blob.kind === 'dataBlob') this.stored = keeper.store({ ...blob, isCompacted }, this.#pieces());
+    else if (blob.kind === 'chunk') this.stored = chunks.store(blob, this.#pieces());
+    else if (blob.kind === 'bundle') this.stored = keeper.store({ ...blob, labelOf }, this.#pieces());
+    else {
+      // A worker goes on when a quorum has a chunk. So on a slower scribe, the snapshot can overtake its last chunks.
+      const pieces = this.#pieces(() => chunks.settled());
+      this.stored = keeper.store({ ...blob, labelOf }, pieces).finally(() => chunks.release());
+    }
   }
 
   /**
@@ -50,20 +69,16 @@ class Upload {
    */
   add(block: number, piece: Piece): Promise<void> {
     const end = block + blocksIn(piece.data.length);
-    this.#expect(
-      block === this.#blocks &&
-        end <= blocksIn(this.#blob.kind === 'dataBlob' ? this.#blob.size : MAX_BLOCKS * SNAPSHOT_BLOCK_BYTES),
-    );
+    this.#expect(block === this.#blocks && end <= blocksIn(this.#size ?? MAX_BLOCKS * SNAPSHOT_BLOCK_BYTES));
     this.#blocks = end;
     const written = new Promise<void>((resolve) => this.#queue.push({ piece, written: resolve }));
     this.#wake();
     return Promise.race([written, this.stored]);
   }
 
-  /** Marks the end of the blob, and resolves when the blob is durable. `descriptor` is null for a data blob. */
+  /** Marks the end of the blob, and resolves when the blob is durable. Only an object has a `descriptor`. */
   complete(descriptor: Descriptor | null): Promise<void> {
-    const blob = this.#blob;
-    this.#expect(blob.kind === 'dataBlob' ? this.#blocks === blocksIn(blob.size) : descriptor?.kind === blob.kind);
+    this.#expect(this.#size === null ? descriptor?.kind === this.#blob.kind : this.#blocks === blocksIn(this.#size));
     this.#descriptor = descriptor;
     this.#queue.push(null);
     this.#wake();
@@ -82,7 +97,8 @@ class Upload {
     throw new ScriptoriumError('CORRUPT', 'the pieces of an upload are out of order or do not match the declared blob');
   }
 
-  async *#pieces(): AsyncGenerator<Piece, void> {
+  /** @param beforeEnd Is awaited after the last piece. */
+  async *#pieces(beforeEnd?: () => Promise<void>): AsyncGenerator<Piece, void> {
     for (let next = this.#queue.shift(); next !== null; next = this.#queue.shift()) {
       if (next !== undefined) {
         yield next.piece;
@@ -93,6 +109,7 @@ class Upload {
       const cancel = systemClock.setTimer(ABANDONED_MILLIS[this.#blob.kind], () => this.abandon());
       await new Promise<void>((resolve) => (this.#wake = resolve)).finally(cancel);
     }
+    await beforeEnd?.();
   }
 }
 
@@ -103,9 +120,13 @@ export class BlobService {
   #failure: unknown = new ScriptoriumError('UNREACHABLE', 'there is no such upload on this link');
   /** The data blob that this link last announced as the output of compaction. */
   #compacted: number | null = null;
+  readonly #chunks: IncomingChunks;
+  /** The last entry of the snapshot that this link has read most recently; null if it has read none. */
+  #heldIndex: number | null = null;
 
   constructor(store: BlobStore) {
     this.#store = store;
+    this.#chunks = new IncomingChunks(store.labels, store.keeper);
   }
 
   /**
@@ -113,7 +134,7 @@ export class BlobService {
    * null. The bytes in `call` are copied before this function returns, so the caller may reuse their buffer.
    */
   async call(call: BlobCall, receiver: RangeReceiver): Promise<BlobAnswer | null> {
-    const { files, labels, dataBlobs, scanner, assembler, reads, keys } = this.#store;
+    const { files, labels, keeper, scanner, reads, keys } = this.#store;
     switch (call.kind) {
       case 'readBlob':
         this.#hold(call.id);
@@ -131,16 +152,13 @@ export class BlobService {
         this.#hold(call.id);
         return { kind: 'objectDescription', descriptor: object.descriptor };
       }
-      case 'listDataBlobs': {
+      case 'pinChunks':
+        return { kind: 'pinnedChunks', areWhole: await this.#chunks.pin(call.chunks) };
+      case 'listDataBlobs':
         await scanner.scan();
-        const listed = files.dataBlobs.map((dataBlob) => ({
-          ...dataBlob,
-          lastIndex: assembler.plannedAt(dataBlob.id) ?? dataBlob.lastIndex,
-        }));
-        return { kind: 'dataBlobList', catalog: files.catalog, dataBlobs: listed };
-      }
+        return { kind: 'dataBlobList', catalog: files.catalog, dataBlobs: files.dataBlobs };
       case 'askSpace':
-        return { kind: 'space', bytes: await dataBlobs.spaceForOutOfLineValues(call.bytes) };
+        return { kind: 'space', bytes: await keeper.spaceForOutOfLineValues(call.bytes) };
       default:
         await this.#change(call);
         return { kind: 'noted' };
@@ -149,13 +167,15 @@ export class BlobService {
 
   close(): void {
     for (const upload of this.#uploads.values()) upload.abandon();
+    // An upload that was completed is still stored, and needs its pins until then.
+    void Promise.allSettled([...this.#uploads.values()].map(({ stored }) => stored)).then(() => this.#chunks.release());
     this.#store.dataBlobs.release(this);
     this.#store.options.holds.left(this);
   }
 
   /** Handles the requests whose only answer is an acknowledgement. */
   async #change(call: BlobCall): Promise<void> {
-    const { files, labels, dataBlobs, scanner, assembler, options, missed } = this.#store;
+    const { files, labels, dataBlobs, scanner, options, missed } = this.#store;
     switch (call.kind) {
       case 'beginBlob':
         return this.#begin(call.upload, call.blob);
@@ -163,7 +183,7 @@ export class BlobService {
         this.#compacted = call.dataBlob;
         return;
       case 'writeBlob':
-        return await this.#uploadOf(call).add(call.block, checked(pieceIn(Buffer.from(call.piece)), 'the upload'));
+        return await this.#write(this.#uploadOf(call), call.block, call.piece);
       case 'completeBlob':
         return await this.#uploadOf(call).complete(call.descriptor);
       case 'markObjectVerified':
@@ -171,7 +191,7 @@ export class BlobService {
       case 'discardObject':
         return labels.unverified.some(({ id }) => id === call.id) ? labels.drop(call.id) : undefined;
       case 'awaitDataBlob':
-        return await scanner.reach(call.plan).then(() => assembler.assembled(call.dataBlob));
+        throw new ScriptoriumError('RANGE_GONE', 'this scribe does not assemble data blobs from plans; upload it');
       case 'keepOutOfLineValues':
         return await scanner.reach(call.through).then(() => scanner.keep());
       case 'retainDataBlobs': {
@@ -180,7 +200,7 @@ export class BlobService {
         // `missed` to start a repair, which fetches the data blob from the other scribes.
         const isAbsent = (id: number): boolean =>
           id <= scanner.scanned && dataBlobs.wants(id) && files.find(id) === undefined;
-        return call.catalog.live.some((id) => isAbsent(id) && !assembler.isPlanned(id)) ? missed() : undefined;
+        return call.catalog.live.some(isAbsent) ? missed() : undefined;
       }
       case 'archived':
         return options.archive.hear(call.report);
@@ -192,10 +212,18 @@ export class BlobService {
     }
   }
 
+  async #write(upload: Upload, block: number, piece: Uint8Array): Promise<void> {
+    const memory = waitingPieces.take(piece.length);
+    memory.set(piece);
+    await upload.add(block, checked(pieceIn(memory.subarray(0, piece.length)), 'the upload'));
+    // After a failure, the piece may still be in the queue, so its buffer is left to the garbage collector.
+    waitingPieces.give(memory);
+  }
+
   #begin(number: number, blob: NewBlob): void {
     if (this.#uploads.size >= MAX_UPLOADS || this.#uploads.has(number))
       throw new ScriptoriumError('OVERLOADED', 'too many blob uploads are in progress on this link');
-    const upload = new Upload(this.#store, blob, blob.kind === 'dataBlob' && blob.id === this.#compacted);
+    const upload = new Upload(this.#store, this.#chunks, blob, blob.kind === 'dataBlob' && blob.id === this.#compacted);
     this.#uploads.set(number, upload);
     const failed = (error: unknown): void => {
       this.#failure = error;
@@ -210,10 +238,14 @@ export class BlobService {
     return upload;
   }
 
-  /** If `id` is a snapshot, keeps the snapshot and the log after it from being dropped while this link reads. */
+  /**
+   * If `id` is a snapshot, keeps the snapshot and the log after it from being dropped while this link reads. A chunk
+   * may belong to several snapshots, so reading a chunk renews the hold on the snapshot that the link has read last.
+   */
   #hold(id: BlobId): void {
-    const index = typeof id === 'string' ? this.#store.labels.find(id)?.snapshot?.id.index : undefined;
-    if (index !== undefined) this.#store.options.holds.reads(this, index);
+    if (typeof id !== 'string') return;
+    this.#heldIndex = this.#store.labels.find(id)?.snapshot?.id.index ?? this.#heldIndex;
+    if (this.#heldIndex !== null) this.#store.options.holds.reads(this, this.#heldIndex);
   }
 
   async #markVerified(id: ObjectId, verification: Verification): Promise<void> {
@@ -222,7 +254,9 @@ export class BlobService {
     // Of two verifications, the later one wins. The new one must win even if the worker's clock is behind, so give it a
     // time after that of the stored verification.
     const verifiedMillis = Math.max(verification.verifiedMillis, (object?.verification?.verifiedMillis ?? -1) + 1);
-    await this.#store.objects.markVerified(id, { ...verification, verifiedMillis });
+    await this.#store.keeper.markVerified(id, { ...verification, verifiedMillis });
+    // A chunk may have been found damaged since the upload. This scribe must then not count towards the quorum.
+    this.#store.labels.checkChunks(object?.snapshot ?? null);
   }
 
   /** Lists all bundles and all verified snapshots. Unverified snapshots are left out. */

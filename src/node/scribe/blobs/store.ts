@@ -1,18 +1,19 @@
 /**
  * The blob store of a running scribe. Blobs are the large things that a scribe keeps beside its log. There are two
  * kinds: data blobs, which are named by a log index, and objects (snapshots and bundles of code), which are named by a
- * hash. src/storage/blobs reads and writes their files. This folder decides what to store, fetch, serve and delete.
+ * hash. A large snapshot is stored as chunks, which it shares with other snapshots (incoming-chunks.ts).
+ * src/storage/blobs reads and writes the files. This folder decides what to store, fetch, serve and delete.
  *
- * A blob reaches the disk in one of four ways:
+ * A blob reaches the disk in one of three ways:
  * - A worker uploads it (service.ts).
  * - Its bytes arrive in the log as out-of-line values. They are not copied: the journal segments that hold them become
  *   "kept segments", which stay on disk after the log has dropped their entries (bulk-scanner.ts).
- * - The log has a plan for building it from bytes that are already on this disk (assembler.ts).
  * - The scribe finds it missing or damaged, and fetches it from another scribe (repair.ts).
  *
- * object-keeper.ts and data-blob-keeper.ts decide which blobs are accepted, and the latter deletes unneeded data blobs.
- * range-reads.ts serves reads, and read-token-keys.ts authorizes the reads of clients. This file connects the parts and
- * reports their status. It also compacts kept segments, once most of their content is no longer needed.
+ * keeper.ts decides which blobs are accepted, and data-blob-retention.ts deletes the data blobs that are not needed.
+ * The addon serves the reads of data blobs that succeed (native-reads.ts), and range-reads.ts serves all other reads.
+ * read-token-keys.ts authorizes the reads of clients. This file connects the parts and reports their status. It also
+ * compacts kept segments, once most of their content is no longer needed.
  */
 
 import { FAILING_COMPACTION, FAILING_JOB, FAILING_REPAIR, NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -27,10 +28,10 @@ import type { ArchiveReport } from '../../../wire/blob-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Holds } from '../retention/holds.ts';
 import type { Unarchived } from '../retention/plan.ts';
-import { DataBlobAssembler } from './assembler.ts';
 import { BulkScanner, type ScannerOptions } from './bulk-scanner.ts';
-import { DataBlobKeeper, type KeeperOptions } from './data-blob-keeper.ts';
-import { ObjectKeeper, type ObjectKeeperOptions } from './object-keeper.ts';
+import { DataBlobRetention, type DataBlobRetentionOptions } from './data-blob-retention.ts';
+import { BlobKeeper, type KeeperOptions } from './keeper.ts';
+import { NativeReads, type ReadServer } from './native-reads.ts';
 import { RangeReads } from './range-reads.ts';
 import { ReadTokenKeys } from './read-token-keys.ts';
 import { BlobRepair, type RepairOptions } from './repair.ts';
@@ -42,10 +43,12 @@ const MAX_LISTED = 16;
 
 export interface BlobStoreOptions
   extends RepairOptions,
-    Omit<KeeperOptions, 'files' | 'checkMember'>,
-    Omit<ObjectKeeperOptions, 'checkMember'>,
+    Omit<DataBlobRetentionOptions, 'files' | 'checkMember'>,
+    Omit<KeeperOptions, 'checkMember'>,
     Pick<ScannerOptions, 'entries' | 'has'> {
   readonly holds: Holds;
+  /** The read server of the disk; null if the addon serves none of this scribe's links. */
+  readonly readServer: ReadServer | null;
   readonly archive: Unarchived & { hear(report: ArchiveReport): void };
   /** Called when a blob on this disk is first found to be damaged. */
   damaged(): void;
@@ -56,18 +59,18 @@ export class BlobStore {
   readonly files: BlobFiles;
   /** The objects on this disk, with their labels (the metadata of each object). */
   readonly labels: ObjectStore;
-  readonly objects: ObjectKeeper;
-  readonly dataBlobs: DataBlobKeeper;
-  readonly assembler: DataBlobAssembler;
+  readonly keeper: BlobKeeper;
+  readonly dataBlobs: DataBlobRetention;
   readonly scanner: BulkScanner;
   readonly reads: RangeReads;
+  readonly nativeReads: NativeReads | null;
   readonly keys = new ReadTokenKeys(systemClock);
   readonly repair: BlobRepair;
   readonly #compaction: PeriodicTask;
   #compacting: Promise<void> = Promise.resolve();
 
   constructor(options: BlobStoreOptions) {
-    const { labels, entries, log, alarms } = options;
+    const { labels, log, alarms } = options;
     const { files } = labels;
     const checkMember = (): void => {
       if (this.repair.rounds.signal.aborted) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
@@ -77,20 +80,12 @@ export class BlobStore {
     this.options = options;
     this.files = files;
     this.labels = labels;
-    this.objects = new ObjectKeeper({ ...options, checkMember });
-    // The keeper deletes the data blobs that a catalog declares dead, once `reached()` is at least the catalog's index.
-    // But a plan that is still waiting may need to copy from those data blobs. So keep `reached()` below the index of
-    // the oldest waiting plan.
-    const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
-    this.dataBlobs = new DataBlobKeeper({ ...options, files, checkMember, reached });
-    this.assembler = new DataBlobAssembler(this.dataBlobs, (...wanted) => entries.readBytes(...wanted), this.missed);
-    this.scanner = new BulkScanner({
-      ...options,
-      files,
-      wants: (id) => this.dataBlobs.wants(id),
-      planned: (id, index) => this.assembler.add(id, index),
-    });
+    this.dataBlobs = new DataBlobRetention({ ...options, files, checkMember });
+    this.keeper = new BlobKeeper({ ...options, checkMember }, this.dataBlobs);
+    this.scanner = new BulkScanner({ ...options, files, wants: (id) => this.dataBlobs.wants(id) });
     this.reads = new RangeReads(files, this.scanner);
+    this.nativeReads =
+      options.readServer && new NativeReads(options.readServer, options.entries.sublog, files, this.keys, alarms);
     this.repair = new BlobRepair(this);
     this.#compaction = periodicJob(
       alarms,
@@ -116,6 +111,7 @@ export class BlobStore {
   logChanged(): void {
     if (this.repair.rounds.signal.aborted) return;
     this.scanner.logChanged();
+    this.nativeReads?.observe(this.options.entries.sizes.position);
   }
 
   status(): Pick<ScribeStatus, 'objects' | 'dataBlobs'> {
@@ -130,7 +126,11 @@ export class BlobStore {
     return {
       objects: {
         held: labels.all.length,
-        bytes: labels.all.reduce((sum, { descriptor }) => sum + descriptor.bytes, 0),
+        bytes: [...labels.all.map(({ descriptor }) => descriptor), ...labels.chunks].reduce(
+          (sum, { bytes }) => sum + bytes,
+          0,
+        ),
+        hasChunkedSnapshot: labels.all.some(({ snapshot }) => snapshot?.chunked !== undefined),
         damaged: damaged.slice(0, MAX_LISTED),
         missing: missing.slice(0, MAX_LISTED).map(({ id, verified }) => incomplete(id, verified?.snapshot ?? null)),
         repaired: repair.repaired.objects,
@@ -145,6 +145,7 @@ export class BlobStore {
         damaged: dataBlobs.filter(({ id }) => files.find(id)!.isDamaged).length,
         repaired: repair.repaired.dataBlobs,
         isFull: this.dataBlobs.isFull,
+        ...(this.nativeReads !== null && { nativeReads: this.nativeReads.stats }),
         lastError,
       },
     };
@@ -154,19 +155,16 @@ export class BlobStore {
   halt(): void {
     this.repair.stop();
     this.#compaction.stop();
+    this.nativeReads?.halt();
   }
 
-  /** Stops the store, and resolves when it no longer writes to the disk. Close the scribe's links first. */
+  /** Stops the store, and resolves when it has no file open. Close the scribe's links first. */
   async stop(): Promise<void> {
     this.halt();
-    await Promise.allSettled([
-      this.dataBlobs.stop(),
-      this.#compacting,
-      this.scanner.settled(),
-      ...this.objects.arriving,
-    ]);
+    await Promise.allSettled([this.dataBlobs.stop(), this.#compacting, this.scanner.settled(), this.keeper.settled()]);
     await this.labels.settled();
     await this.files.close();
+    this.nativeReads?.close();
   }
 
   /**
@@ -193,11 +191,11 @@ export class BlobStore {
     const { files, repair } = this;
     for (;;) {
       await this.scanner.sweep();
-      const victims = await this.dataBlobs.nextToRewrite();
+      const victims = await this.keeper.nextToRewrite();
       if (victims.length === 0 || repair.rounds.signal.aborted) return;
       for (const id of victims) {
         const pieces = () => repair.rounds.throttled(files.pieces(id), () => this.dataBlobs.isFull);
-        if (!(await this.dataBlobs.rewrite(id, pieces))) return;
+        if (!(await this.keeper.rewrite(id, pieces))) return;
       }
     }
   }

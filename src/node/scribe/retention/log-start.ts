@@ -10,12 +10,18 @@
  *   the live records beside them were copied. The space is held in a file, and not merely left free, because other
  *   scribes or programs may share the disk.
  *
+ * A shard that shares the disk with others also has a quota (quota.ts). The quota counts as a second, smaller disk:
+ * whichever of the two is short of space decides.
+ *
  * `moveUp` does all jobs once. log.ts calls it whenever the snapshots or the free space change. As the log grows,
  * log.ts calls `durable()`, which runs `moveUp` from time to time.
  *
  * Constants whose names end in `_SEGMENTS` are sizes, measured in segments of the journal.
  */
+import type { Alarms } from '../../../base/alarms/alarms.ts';
+import { FULL_QUOTA } from '../../../base/alarms/kinds.ts';
 import type { Clock } from '../../../base/clock.ts';
+import { formatBytes } from '../../../base/format.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
@@ -23,11 +29,12 @@ import type { ObjectStore, VerifiedSnapshot } from '../../../storage/blobs/objec
 import { codeOf } from '../../../storage/file-errors.ts';
 import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 import type { BlobStore } from '../blobs/store.ts';
-import type { DiskBudget, DiskSpace } from '../disk-budget.ts';
+import type { DiskSpace, ShardBudget } from '../disk-budget.ts';
 import type { ScribeDriver } from '../driver.ts';
 import { type JournalStore, reaches } from '../log-store.ts';
 import type { Holds } from './holds.ts';
 import { type KeptSnapshot, nextStart, type RetentionFacts, snapshotsToDrop, type Unarchived } from './plan.ts';
+import { roomForCommands, segmentWithin } from './quota.ts';
 
 /** Retention runs again when the log has grown by this much. */
 const PLAN_SEGMENTS = 1 / 256;
@@ -40,16 +47,21 @@ const MEASURE_SEGMENTS = 1 / 8;
 const MAX_COUNTED_BYTES = 64 * 1024;
 /** The shortest time between retention runs that the log's growth triggers. One run costs more than a large append. */
 const PLAN_MILLIS = 100;
+/** A shard at its quota goes on for a moment after each snapshot. The alarm lasts this long, so that it does not flap. */
+const QUOTA_ALARM_MILLIS = 15_000;
 
 export interface LogStartParts {
   readonly log: JournalStore;
   readonly store: ObjectStore;
   readonly driver: ScribeDriver;
-  readonly budget: DiskBudget;
+  readonly budget: ShardBudget;
+  readonly alarms: Alarms;
   readonly holds: Holds;
   readonly archive: Unarchived;
   readonly clock: Pick<Clock, 'now'>;
   blobs(): BlobStore;
+  /** Names the shard in messages, such as `seats/3`. */
+  label(): string;
 }
 
 interface Kept extends KeptSnapshot {
@@ -72,7 +84,7 @@ const MIN_LOG_SEGMENTS = 1 / 8;
 const GROWTH = 1 / 4;
 
 interface DiskFacts extends DiskSpace {
-  /** Size of the newest snapshot. */
+  /** The space that the newest snapshot needs by itself. The next snapshot may be unable to reuse any of its chunks. */
   readonly snapshotBytes: number;
   /** Size of the log after the newest snapshot. */
   readonly logBytes: number;
@@ -80,6 +92,15 @@ interface DiskFacts extends DiskSpace {
   readonly dataBlobBytes?: number;
   /** The size of the largest data blob on the disk, and of all together; absent if there is none. */
   readonly dataBlobSizes?: { readonly largestBytes: number; readonly totalBytes: number };
+}
+
+/** A shard's quota, described as if it were a disk. `isFull` is true if commands must wait. */
+interface Quota extends DiskFacts {
+  readonly bytes: number;
+  readonly isDefault: boolean;
+  readonly usedBytes: number;
+  /** By how many bytes commands may still lengthen the log. */
+  readonly roomBytes: number;
 }
 
 /**
@@ -103,14 +124,18 @@ export const wantsSnapshot = (disk: DiskFacts): boolean =>
   (isShortOfSpace(disk) || crowdsOutDataBlobs(disk)) &&
   disk.logBytes >= Math.max(MIN_LOG_SEGMENTS * disk.segmentBytes, disk.isFull ? 0 : disk.snapshotBytes / 2);
 
+const nextSnapshotBytesOf = ({ snapshotBytes, logBytes }: DiskFacts): number => snapshotBytes + GROWTH * logBytes;
+const isWorthSnapshot = ({ logBytes, segmentBytes }: DiskFacts): boolean => logBytes >= MIN_LOG_SEGMENTS * segmentBytes;
+
 /**
  * Returns how many bytes to reserve for the next snapshot. On a nearly full disk, that is the snapshot's expected size.
  * With plenty of room, the reserve only guards against other programs that fill the disk, and is at most one segment.
  */
-export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
+export function snapshotReserveOf(disk: DiskFacts): number {
+  const { freeBytes, segmentBytes } = disk;
   const stepBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
-  if (logBytes < MIN_LOG_SEGMENTS * segmentBytes) return stepBytes;
-  const expectedBytes = stepBytes * Math.ceil(1 + (snapshotBytes + GROWTH * logBytes) / stepBytes);
+  if (!isWorthSnapshot(disk)) return stepBytes;
+  const expectedBytes = stepBytes * Math.ceil(1 + nextSnapshotBytesOf(disk) / stepBytes);
   return freeBytes > 2 * expectedBytes + 16 * segmentBytes ? Math.min(expectedBytes, segmentBytes) : expectedBytes;
 }
 
@@ -130,6 +155,8 @@ function compactionReserveOf({ segmentBytes, dataBlobSizes }: DiskFacts): number
  */
 const reserveOf = (disk: DiskFacts): number =>
   disk.snapshotBytes + disk.logBytes + disk.segmentBytes + Math.max(disk.segmentBytes, compactionReserveOf(disk));
+
+const headroomOf = (disk: DiskFacts): number => disk.freeBytes - reserveOf(disk);
 
 export class LogStart {
   readonly #parts: LogStartParts;
@@ -162,20 +189,41 @@ export class LogStart {
   #plannedMillis = 0;
   /** The count of appended bytes when the log's growth last triggered a measurement of the free space. */
   #measuredAt = 0;
+  /** True if commands had to wait for the quota when `moveUp` last ran. */
+  #wasAtQuota = false;
 
   constructor(parts: LogStartParts) {
     this.#parts = parts;
     this.#segmentBytes = parts.budget.space().segmentBytes;
   }
 
-  get status(): Pick<ScribeStatus, 'logBytesSinceSnapshot' | 'isShortOfSpace' | 'archivedIndex'> {
+  get status(): Pick<ScribeStatus, 'logBytesSinceSnapshot' | 'isShortOfSpace' | 'archivedIndex' | 'quota'> {
     const disk = this.#disk();
+    const quota = this.#quota(disk);
     const { archived } = this.#parts.archive;
     return {
       logBytesSinceSnapshot: Math.max(0, disk.logBytes - this.#uncountedBytes),
-      isShortOfSpace: wantsSnapshot(disk),
+      isShortOfSpace: wantsSnapshot(disk) || (quota !== null && wantsSnapshot(quota)),
+      ...(quota !== null && {
+        quota: {
+          bytes: quota.bytes,
+          isDefault: quota.isDefault,
+          usedBytes: quota.usedBytes,
+          isReached: this.#isReached(quota, disk),
+        },
+      }),
       ...(Number.isFinite(archived) && { archivedIndex: archived }),
     };
+  }
+
+  /**
+   * True if the fast path needs a new grant, because it would overrun a quota that has shrunk since its grant began. A
+   * default quota changes all the time, so this waits until less than a segment of the quota is left.
+   */
+  get #isGrantTooLarge(): boolean {
+    const { quotaPosition, grantedQuotaPosition, sizes } = this.#parts.log;
+    const isNear = quotaPosition - sizes.position < this.#segmentBytes;
+    return this.#parts.driver.isGranted && isNear && grantedQuotaPosition > quotaPosition;
   }
 
   /** False if a snapshot or bundle of this size cannot fit on the disk. */
@@ -189,7 +237,14 @@ export class LogStart {
    */
   headroomForDataBlobs(freeBytes: number): number {
     const disk = this.#disk(freeBytes);
-    return disk.freeBytes - reserveOf(disk);
+    return Math.min(headroomOf(disk), headroomOf(this.#quota(disk) ?? disk));
+  }
+
+  /** Describes the shard's quota, for the refusal of a data blob. Null if the disk is the tighter limit. */
+  describeQuota(): string | null {
+    const disk = this.#disk();
+    const quota = this.#quota(disk);
+    return quota !== null && headroomOf(quota) < headroomOf(disk) ? this.#describe(quota) : null;
   }
 
   /**
@@ -209,12 +264,15 @@ export class LogStart {
     this.#durableWriteSequence = Math.max(this.#durableWriteSequence, writeSequence);
     const { position } = this.#parts.log.sizes;
     if (position - this.#measuredAt >= MEASURE_SEGMENTS * this.#segmentBytes) {
+      // The measurement ends with a run of `moveUp`, so the growth until now needs no run of its own.
+      this.#plannedAt = position;
       this.#measuredAt = position;
       this.#parts.budget.remeasure();
     }
     const hasGrown = position - this.#plannedAt >= PLAN_SEGMENTS * this.#segmentBytes;
     const isDue = hasGrown && this.#parts.clock.now() - this.#plannedMillis >= PLAN_MILLIS;
-    if (this.#isJournalBehind || isDue) this.moveUp();
+    const hasMetQuota = this.#parts.log.isAtQuota !== this.#wasAtQuota || this.#isGrantTooLarge;
+    if (this.#isJournalBehind || isDue || hasMetQuota) this.moveUp();
   }
 
   /**
@@ -224,11 +282,15 @@ export class LogStart {
   moveUp(): void {
     const { log, store, driver } = this.#parts;
     if (driver.stopped) return;
+    // The journal's size includes appends that the fast path has not reported yet. A quota would count them twice.
+    if (this.#parts.budget.hasQuota) driver.collectProgress();
     this.#plannedAt = log.sizes.position;
     this.#plannedMillis = this.#parts.clock.now();
     const disk = this.#disk();
     this.#reserve(disk);
-    const before = this.#facts(disk);
+    const quota = this.#quota(disk);
+    this.#enforce(quota, disk);
+    const before = this.#facts(disk, quota);
     // The core learns the cluster's configuration from the snapshot at the start of the log. A damaged snapshot may
     // have been repaired by now, so pass that snapshot to the core even if the start does not move.
     const start =
@@ -247,15 +309,42 @@ export class LogStart {
       driver.step({ kind: 'snapshot', snapshot: start.verified.snapshot });
       if (!start.isReached) this.#parts.blobs().missed();
     }
-    const after = this.#facts(disk);
+    const after = this.#facts(disk, quota);
     this.#isJournalBehind = after.logStart < this.#chosenIndex || this.#durableWriteSequence < log.startWriteSequence;
     if (this.#isJournalBehind) return;
     const hadStart = store.atStart(after.logStart) !== null;
-    for (const { verified } of snapshotsToDrop(after)) store.drop(verified.id);
+    const dropped = snapshotsToDrop(after);
+    for (const { verified } of dropped) store.drop(verified.id);
     assert(
       !hadStart || store.atStart(after.logStart) !== null,
       'the snapshot at the start of the log is never dropped',
     );
+    // The files of dropped snapshots are deleted in the background, and commands may wait for their space.
+    if (this.#wasAtQuota && dropped.length > 0) void store.settled().then(() => this.moveUp());
+  }
+
+  /** Tells the log how far commands may lengthen it, and raises an alarm if the shard has reached its quota. */
+  #enforce(quota: Quota | null, disk: DiskFacts): void {
+    const { log, driver, alarms, budget } = this.#parts;
+    log.quotaPosition = log.sizes.position + (quota?.roomBytes ?? Number.POSITIVE_INFINITY);
+    this.#wasAtQuota = log.isAtQuota;
+    // Any event ends the grant, and the next grant has the new quota.
+    if (this.#isGrantTooLarge) driver.step({ kind: 'tick' });
+    if (quota !== null && this.#isReached(quota, disk))
+      alarms.raise(FULL_QUOTA, this.#describe(quota), { key: String(budget.shard), forMillis: QUOTA_ALARM_MILLIS });
+  }
+
+  /** True if commands or data blobs wait for the quota, and not for the disk. */
+  #isReached(quota: Quota, disk: DiskFacts): boolean {
+    const headroomBytes = headroomOf(quota);
+    const { isFull } = this.#parts.blobs().dataBlobs;
+    return quota.isFull || (isFull && headroomBytes < Math.min(headroomOf(disk), quota.dataBlobBytes ?? 0));
+  }
+
+  #describe({ bytes, usedBytes, isDefault }: Quota): string {
+    const used = `shard ${this.#parts.label()} uses ${formatBytes(usedBytes)} of its quota of ${formatBytes(bytes)}`;
+    const which = isDefault ? ", which by default follows the disk's free space" : '';
+    return `${used}${which}, and needs the rest for its log and its next snapshot`;
   }
 
   /**
@@ -296,14 +385,16 @@ export class LogStart {
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;
     const minBytes = MIN_HEADROOM_SEGMENTS * disk.segmentBytes;
-    const forSnapshot = store.unverified.length > 0 ? minBytes : snapshotReserveOf(disk);
-    assert(forSnapshot >= minBytes, 'the reserve always has room for a small snapshot');
+    const awaitsSnapshot = store.unverified.length === 0 && isWorthSnapshot(disk);
+    // A disk may have dozens of idle shards, so only shard 0 has a reserve before its log is worth a snapshot.
+    const forSnapshot = awaitsSnapshot ? snapshotReserveOf(disk) : budget.shard === 0 ? minBytes : 0;
+    budget.neededBytes = (awaitsSnapshot ? nextSnapshotBytesOf(disk) + minBytes : 0) + compactionReserveOf(disk);
     const waits = this.#isReserveShort && forSnapshot > Math.max(minBytes, budget.reservedBytes);
     log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
     const wanted = forSnapshot + minBytes * Math.ceil(compactionReserveOf(disk) / minBytes);
     if (budget.fileSystemBytes < wanted - budget.reservedBytes + (disk.dataBlobBytes ?? 0)) budget.giveUpFreeSegments();
     const bytes = this.#attainable(disk, forSnapshot, wanted);
-    const isInUse = blobs().objects.arriving.size > 0 || blobs().dataBlobs.compactingBytes > 0;
+    const isInUse = blobs().keeper.isReserveInUse;
     if (this.#isReserving || bytes === budget.reservedBytes || isInUse) return;
     this.#isReserving = true;
     void budget.reserve(bytes).then((isDone) => {
@@ -345,15 +436,37 @@ export class LogStart {
     const { newest } = store;
     return {
       ...budget.space(fileSystemBytes),
-      snapshotBytes: newest?.bytes ?? 0,
+      snapshotBytes: (newest?.bytes ?? 0) + (newest?.chunked?.indexBytes ?? 0),
       logBytes: log.sizes.after(newest?.id.index ?? 0),
-      dataBlobBytes: this.#parts.blobs().dataBlobs.wantedBytes,
+      dataBlobBytes: this.#parts.blobs().keeper.wantedBytes,
       dataBlobSizes: this.#parts.blobs().dataBlobs.sizes,
     };
   }
 
+  /** Returns the shard's quota; null if it has none. */
+  #quota(disk: DiskFacts): Quota | null {
+    const { budget, log, store } = this.#parts;
+    if (!budget.hasQuota) return null;
+    const { logStart, bytes: logBytes } = log.state();
+    // The out-of-line values after the log's start are part of the log's size.
+    const usedBytes = logBytes + store.files.ownBytes + store.files.kept.bytesThrough(logStart.index);
+    const { bytes, isDefault } = budget.quotaOf(usedBytes, disk);
+    const segmentBytes = segmentWithin(bytes, disk.segmentBytes);
+    const roomBytes = roomForCommands({
+      quotaBytes: bytes,
+      usedBytes,
+      snapshotBytes: disk.snapshotBytes,
+      nextSnapshotBytes: store.unverified.length > 0 ? 0 : nextSnapshotBytesOf(disk),
+      shortOfSnapshotBytes: Math.ceil(MIN_LOG_SEGMENTS * segmentBytes) - disk.logBytes,
+    });
+    // Compaction's output does not count against the quota, so the quota needs no reserve for compaction.
+    const { dataBlobSizes: _, ...sizes } = disk;
+    const freeBytes = bytes - usedBytes;
+    return { ...sizes, freeBytes, segmentBytes, isFull: roomBytes === 0, bytes, isDefault, usedBytes, roomBytes };
+  }
+
   /** Collects the input for the decisions in plan.ts. */
-  #facts(disk: DiskFacts): RetentionFacts<Kept> {
+  #facts(disk: DiskFacts, quota: Quota | null): RetentionFacts<Kept> {
     const { log, store, driver, holds, archive, clock } = this.#parts;
     const sublog = log.state();
     const logStart = sublog.logStart.index;
@@ -383,8 +496,8 @@ export class LogStart {
       maxUnarchivedBytes,
       unarchivedBytes: log.sizes.after(archived),
       firstDamaged,
-      isShortOfSpace: isShortOfSpace(disk),
-      crowdsOutDataBlobs: crowdsOutDataBlobs(disk),
+      isShortOfSpace: isShortOfSpace(disk) || isShortOfSpace(quota ?? disk),
+      crowdsOutDataBlobs: crowdsOutDataBlobs(disk) || crowdsOutDataBlobs(quota ?? disk),
     };
   }
 }

@@ -9,6 +9,7 @@
  * leader still commits entries, so it can append the skip order. As long as the leader is stuck, this file also keeps
  * trying to transfer the leadership to another worker.
  */
+import { announceChange } from '../../../base/changes.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -90,6 +91,7 @@ export class AdminCommands implements DriverObserver {
       if (codeUpgrade === undefined) continue;
       if (!poison.skipped.has(firstIndex)) log.info(codeUpgrade.to, 'the log names the state machine');
       this.#done(firstIndex);
+      announceChange();
     }
   }
 

@@ -363,6 +363,8 @@ export class Applier {
 const tooLate = (index: Index, applied: Index): ScriptoriumError =>
   new ScriptoriumError(
     'DEADLINE_EXCEEDED',
-    `the read needs log entry ${index}, but this worker has applied the log only up to entry ${applied}`,
+    applied < index
+      ? `the read needs log entry ${index}, but this worker has applied the log only up to entry ${applied}`
+      : "this worker's state machine did not get to the read in time, because it is busy or halted",
     { outcome: 'not-executed' },
   );

@@ -30,6 +30,13 @@ export class PoisonEntries {
    * the earliest time of the next such request, on the monotonic clock.
    */
   nextRepairAt = Number.NEGATIVE_INFINITY;
+  /** The flag with which an operator's command reaches this worker's shard. */
+  readonly #shardFlag: string;
+
+  /** @param shardLabel - The name of the shard, such as `seats/3`; undefined for shard 0. */
+  constructor(shardLabel?: string) {
+    this.#shardFlag = shardLabel === undefined ? '' : ` --shard ${shardLabel}`;
+  }
 
   get skipped(): ReadonlySet<Index> {
     return this.#skipped;
@@ -137,10 +144,10 @@ export class PoisonEntries {
     if (this.#isDiverged) {
       const remedy =
         'take a snapshot on a worker whose state matches the log, ' +
-        `or accept the difference with \`scriptorium skip --index ${at}\``;
+        `or accept the difference with \`scriptorium skip --index ${at}${this.#shardFlag}\``;
       return new ScriptoriumError('HALTED', `${this.#cause}; ${remedy}`);
     }
-    const remedy = `fix that cause, or skip the entry with \`scriptorium skip --index ${at}\``;
+    const remedy = `fix that cause, or skip the entry with \`scriptorium skip --index ${at}${this.#shardFlag}\``;
     const message = `the state machine does not get past the entry at index ${at} (${this.#cause}); ${remedy}`;
     return new ScriptoriumError('HALTED', message);
   }

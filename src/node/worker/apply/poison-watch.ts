@@ -47,6 +47,10 @@ export class PoisonWatch {
   /**
    * Orders all workers to skip the entry `index`. Rejects with CHANGE_REFUSED if a snapshot may include the entry:
    * workers that start from that snapshot would have a different state than workers that skip the entry.
+   *
+   * No other worker is asked, whether it is connected or not. A worker persists nothing, and one that has applied the
+   * entry rebuilds its state when it reads the order. Until then it could spread its state only by a snapshot, which
+   * snapshots/storage.ts refuses.
    */
   async skip(index: Index): Promise<void> {
     const { members, adminCommands, options } = this.#worker;

@@ -2,7 +2,7 @@
  * Decides which code the cluster's state machine runs. The log is the authority: a code upgrade entry, also called an
  * order, makes all workers change their code at the same index. While this worker leads, this file:
  * - records the code's identity in the log before the first command, which is called naming the machine;
- * - deploys new code automatically once all workers have been restarted with it;
+ * - deploys new code automatically once all workers have been restarted with it, and none is absent (absent-workers.ts);
  * - carries out the steps of an operator's `scriptorium upgrade-code`;
  * - keeps the bundle of the running code stored on the scribes, and all bundles signed under the newest secret.
  *
@@ -13,7 +13,7 @@
  * that list is not deployed automatically.
  */
 
-import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
+import { FAILING_JOB, HELD_DEPLOY } from '../../../base/alarms/kinds.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { announceChange } from '../../../base/changes.ts';
 import { systemClock } from '../../../base/clock.ts';
@@ -22,14 +22,17 @@ import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import { isShortage } from '../../../base/shortage.ts';
 import { assert } from '../../../core/assert.ts';
 import type { CodeUpgrade, MachineCode } from '../../../core/types.ts';
+import type { PeerAnswer } from '../../../net/rpc/status-queries.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { CodeUpgradeStep, DryRunResult } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
 import { isSameCode, type OfferedCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
+import { EXCUSED_MILLIS } from '../health/planned-stops.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import type { Services } from '../services.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
+import { absentWorkers } from './absent-workers.ts';
 import { type BundlePlace, signAllBundles, storeBundle } from './bundles.ts';
 import {
   dryRunQueryOf,
@@ -40,6 +43,7 @@ import {
   verifyOldCode,
   withReplay,
 } from './dry-run.ts';
+import { type DeployOutlook, deployOutlook } from './outlook.ts';
 
 const POLL_MILLIS = 500;
 /**
@@ -47,6 +51,11 @@ const POLL_MILLIS = 500;
  * One poll is not enough, because a new leader may not know all workers at first.
  */
 const AGREEING_POLLS = 3;
+/**
+ * The alarm `held-deploy` is raised when absent workers have held a deploy back for this long. Nodes that have said
+ * goodbye get EXCUSED_MILLIS.
+ */
+const HELD_ALARM_MILLIS = 15_000;
 /** Bounds of the pause after a failed deploy. The pause doubles each time, because each attempt copies the state. */
 const MIN_RETRY_MILLIS = 2000;
 const MAX_RETRY_MILLIS = 600_000;
@@ -60,6 +69,9 @@ function notOrdered(cause: unknown): never {
     ? new ScriptoriumError(cause.code, cause.message, { outcome: 'not-executed' })
     : cause;
 }
+
+const startedCodesIn = (answers: readonly PeerAnswer<WorkerStatus>[]): readonly string[] =>
+  answers.map(({ status }) => status.startedCode).filter((hash) => HEX_128.test(hash));
 
 export class Deploys {
   readonly #worker: RunningWorker;
@@ -82,6 +94,8 @@ export class Deploys {
   readonly #unwatch: (() => void) | undefined;
   /** Number of deploys that hold writes back. It is a count, so that one deploy cannot end the hold of another. */
   #holds = 0;
+  /** The addresses of the absent workers, while nothing else holds an automatic deploy back; otherwise null. */
+  #absent: { readonly addresses: readonly string[]; readonly since: number; readonly isPlanned: boolean } | null = null;
   #refusal: { readonly message: string; readonly pauseMillis: number; readonly at: number } | null = null;
 
   constructor(worker: RunningWorker, snapshots: Snapshots, services: Pick<Services, 'indispensable'>) {
@@ -116,7 +130,13 @@ export class Deploys {
     const refusal = this.#refusal?.message ?? null;
     if (!host.isNamed) return refusal === null ? null : { wanted: host.code.hash, refusal };
     const wanted = this.#wanted;
-    return wanted === null || isSameCode(wanted, host.code) ? null : { wanted: wanted.hash, refusal };
+    if (wanted === null || isSameCode(wanted, host.code)) return null;
+    return { wanted: wanted.hash, refusal, ...(this.#absent && { waitsFor: this.#absent.addresses }) };
+  }
+
+  /** Finds out what the deploy of this worker's own code waits for. Call this only while other code runs. */
+  outlook(): Promise<DeployOutlook> {
+    return deployOutlook(this.#worker, this.status);
   }
 
   async dryRun({ file, hash, settings }: OfferedCode, query: Uint8Array): Promise<DryRunResult> {
@@ -151,7 +171,8 @@ export class Deploys {
     await library.programOf({ file, hash, settings });
     if (step === 'try') return await this.#try({ file, hash });
     const started = (await this.#startedCodes()).map((startedHash) => ({ file: library.own.file, hash: startedHash }));
-    const named = [library.own, ...started, ...(code.overrides ?? []), { file: code.file, hash: code.hash }];
+    // The newest versions come first, so that a full list forgets the oldest, which no worker is likely to start with.
+    const named = [library.own, ...started, { file: code.file, hash: code.hash }, ...(code.overrides ?? [])];
     const overrides = named.filter((entry, at) => named.findIndex((other) => isSameCode(other, entry)) === at);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
@@ -162,6 +183,7 @@ export class Deploys {
     await this.#order(to, condition);
   }
 
+  /** The state machine's host, for an operator's deploy. Only an automatic deploy may upgrade a built-in machine. */
   get #thread(): MachineHost {
     const thread = this.#worker.host.asThread();
     if (versionOf(thread.code) === null) return thread;
@@ -175,8 +197,8 @@ export class Deploys {
    */
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
-    if (logged === null || versionOf(logged) !== null) return null;
-    const { library } = this.#thread;
+    if (logged === null) return null;
+    const { library } = this.#worker.host.asThread();
     const { own } = library;
     if (isSameCode(own, logged)) return logged.overrides === undefined ? null : own;
     const isOverridden = logged.overrides?.some((code) => library.isOwnSource(code)) === true;
@@ -193,6 +215,7 @@ export class Deploys {
   async #poll(): Promise<void> {
     if (!this.#worker.host.isNamed) return await this.#nameMachine();
     const wanted = this.#wanted;
+    if (wanted === null) this.#noteAbsent([]);
     this.#agreeing = wanted !== null && (await this.#allWant(wanted)) ? this.#agreeing + 1 : 0;
     if (this.#agreeing === 0) this.#refusal = null;
     const isDue = this.#refusal === null || systemClock.now() >= this.#refusal.at + this.#refusal.pauseMillis;
@@ -246,7 +269,7 @@ export class Deploys {
    */
   async #try(to: MachineCode): Promise<void> {
     const isLeader = this.#isInCharge;
-    await this.#thread.library.programOf(to);
+    await this.#worker.host.programOf(to);
     await tryCode(this.#worker, this.#snapshots, to, this.#services.indispensable);
     if (!isLeader) return;
     await this.#verify(to);
@@ -307,10 +330,12 @@ export class Deploys {
   async #nameMachine(): Promise<void> {
     const { host, adminCommands } = this.#worker;
     if (host.isNamed || this.#isNaming || !this.#isInCharge) return;
+    const { naming } = host;
+    if (naming === null) return;
     this.#isNaming = true;
     await this.#attempt(async () => {
       await this.#store(host.code);
-      await adminCommands.upgradeCode(host.naming);
+      await adminCommands.upgradeCode(naming);
     });
     this.#isNaming = false;
   }
@@ -338,7 +363,7 @@ export class Deploys {
     const from = { file: host.code.file, hash: host.code.hash };
     // The test is needed because the new code's migration may throw on data that was written after the dry run. The
     // upgrade would then be a poison entry.
-    const query = condition ?? (isSameCode(from, to) ? undefined : await dryRunQueryOf(this.#thread, to));
+    const query = condition ?? (isSameCode(from, to) ? undefined : await dryRunQueryOf(host.asThread(), to));
     const check = async (holdWrites: HoldWrites): Promise<void> => {
       if (query !== undefined)
         await tryOnLastState(this.#worker, this.#snapshots, to, query, holdWrites).catch(notOrdered);
@@ -358,7 +383,8 @@ export class Deploys {
       if (!this.#isInCharge) return; // The next leader will try again.
       const message = error instanceof Error ? error.message : String(error);
       if (message !== this.#refusal?.message)
-        this.#worker.options.log.error(
+        this.#worker.options.readiness.logFailedWork(
+          'error',
           { error: message },
           'the code that the workers were started with was not deployed',
         );
@@ -369,17 +395,47 @@ export class Deploys {
     announceChange();
   }
 
+  /** Whether this worker is in charge, and all other workers are there and were started with this code. */
   async #allWant({ hash }: MachineCode): Promise<boolean> {
-    return this.#isInCharge && (await this.#startedCodes()).every((started) => started === hash) && this.#isInCharge;
+    const { peers, learners } = this.#worker;
+    const answers = this.#isInCharge ? await peers.workers(learners()) : null;
+    const agree = answers !== null && startedCodesIn(answers).every((started) => started === hash);
+    const answering = answers?.map(({ address }) => address) ?? [];
+    const absent = agree ? await absentWorkers(this.#worker, answering) : [];
+    this.#noteAbsent(absent);
+    return agree && absent.length === 0 && this.#isInCharge;
+  }
+
+  /** Whether the node at `address` was stopped on purpose a moment ago. */
+  #hasSaidGoodbye(address: string): boolean {
+    const { driver, options } = this.#worker;
+    return driver.clusterView.scribes.some(
+      (scribe) => scribe.address === address && options.readiness.plannedStops.excuses(scribe.storageUuid),
+    );
+  }
+
+  /** Records which workers hold the deploy back, and raises or clears the alarm about them. */
+  #noteAbsent(addresses: readonly string[]): void {
+    const { alarms } = this.#worker;
+    const since = this.#absent?.since ?? systemClock.now();
+    const isPlanned = this.#absent?.isPlanned === true || addresses.every((address) => this.#hasSaidGoodbye(address));
+    this.#absent = addresses.length === 0 ? null : { addresses, since, isPlanned };
+    const alarmMillis = isPlanned ? EXCUSED_MILLIS : HELD_ALARM_MILLIS;
+    // There is no status if the deploy would only clear `overrides`. Nobody waits for such a deploy.
+    const waiting = this.#absent !== null && systemClock.now() - since >= alarmMillis ? this.status : null;
+    if (waiting === null) alarms.clear(HELD_DEPLOY);
+    else {
+      const why = `no worker answers at ${addresses.join(', ')}`;
+      alarms.raise(HELD_DEPLOY, `the code ${waiting.wanted.slice(0, 6)} is not deployed, because ${why}`);
+    }
   }
 
   /**
    * Returns the hashes of the code that the other workers were started with. Workers that do not answer are left out.
-   * That is safe, because such a worker runs the code that the log names when the worker comes back.
+   * An operator's upgrade does not wait for them: such a worker runs the code that the log names when it comes back.
    */
   async #startedCodes(): Promise<readonly string[]> {
     const { peers, learners } = this.#worker;
-    const hashes = (await peers.workers(learners())).map(({ status }) => status.startedCode);
-    return hashes.filter((hash) => HEX_128.test(hash));
+    return startedCodesIn(await peers.workers(learners()));
   }
 }

@@ -8,12 +8,14 @@ import { type Clock, systemClock } from '../../../base/clock.ts';
 import { Debounce } from '../../../base/debounce.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { ClusterView } from './cluster-view.ts';
+import { EXCUSED_MILLIS, PlannedStops } from './planned-stops.ts';
 
 const POLL_MILLIS = 500;
 /** A worker is not ready if a log entry stays uncommitted or unapplied for this many polls. */
 const POLLS_ALLOWED = 4;
 /** For this many polls after startup, a missing scribe or leader is not logged, because it may still be starting. */
 const STARTING_POLLS = 60;
+/** The reasons for unavailability that are normal while servers start or restart. */
 const WHILE_STARTING: readonly unknown[] = ['UNREACHABLE', 'NO_QUORUM', 'NO_LEADER'];
 
 export type ReadinessInput = ClusterView & {
@@ -23,8 +25,10 @@ export type ReadinessInput = ClusterView & {
 };
 
 export class Readiness {
+  readonly plannedStops: PlannedStops;
   readonly #readInput: () => ReadinessInput;
   readonly #clock: Clock;
+  readonly #log: Logger;
   readonly #outages: OutageLog;
   /** Commit index and last log index, recorded every half second to see whether commits progress. Oldest first. */
   #seen: { readonly commit: number; readonly tail: number }[] = [];
@@ -33,7 +37,9 @@ export class Readiness {
   constructor(readInput: () => ReadinessInput, log: Logger, clock = systemClock) {
     this.#readInput = readInput;
     this.#clock = clock;
-    this.#outages = new OutageLog(log);
+    this.#log = log;
+    this.plannedStops = new PlannedStops(clock);
+    this.#outages = new OutageLog(log, this.plannedStops);
   }
 
   start(): void {
@@ -42,6 +48,20 @@ export class Readiness {
 
   stop(): void {
     this.#cancel();
+  }
+
+  /** Whether most scribes have just been stopped on purpose. Nothing can be stored on the scribes then. */
+  get isClusterStopping(): boolean {
+    return this.plannedStops.haveTakenMajority(this.#readInput());
+  }
+
+  /**
+   * Logs the failure of background work that needs the scribes. While the cluster is being stopped, such a failure is
+   * no fault. If the scribes stay away, this worker warns of that.
+   */
+  logFailedWork(level: 'warn' | 'error', fields: object, message: string): void {
+    if (this.isClusterStopping) this.#log.info(fields, `while most scribes are stopped: ${message}`);
+    else this.#log[level](fields, message);
   }
 
   /** An index that healthy servers should have reached: the oldest commit index in `#seen`. Null if unknown. */
@@ -77,7 +97,10 @@ export class Readiness {
 
 const behind = (applied: number, commit: number): string => `behind: ${applied} of ${commit} entries are applied`;
 
-/** Logs when scribes, the quorum or the leader come and go. Ignores brief changes, and rate-limits frequent ones. */
+/**
+ * Logs when scribes, the quorum or the leader come and go. Ignores brief changes, and rate-limits frequent ones. What
+ * follows from planned stops is no warning, unless it lasts too long.
+ */
 class OutageLog {
   readonly #log: Logger;
   /** Whether each scribe is reachable, by storage uuid. */
@@ -90,9 +113,15 @@ class OutageLog {
   #leaderBefore: string | null = null;
   #polls = 0;
   #hasServed = false;
+  readonly #plannedStops: PlannedStops;
+  /** The storage uuids of the scribes whose planned stop was logged, and that have not returned. */
+  readonly #stopped = new Set<string>();
+  /** Until this time, the lack of a quorum or a leader follows from planned stops. It covers the next election too. */
+  #excusedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(log: Logger) {
+  constructor(log: Logger, plannedStops: PlannedStops) {
     this.#log = log;
+    this.#plannedStops = plannedStops;
   }
 
   poll(clusterView: ClusterView, now: number): void {
@@ -100,8 +129,8 @@ class OutageLog {
     const isEarly = ++this.#polls <= STARTING_POLLS;
     this.#hasServed ||= leader !== null && unavailableReason === null;
     this.#checkScribes(clusterView, now, isEarly);
-    if (this.#hasServed || !isEarly || !WHILE_STARTING.includes(unavailableReason?.code))
-      this.#checkAvailability(clusterView, now);
+    const isExpected = this.#isOutagePlanned(clusterView, now) || (isEarly && !this.#hasServed);
+    if (!isExpected || !WHILE_STARTING.includes(unavailableReason?.code)) this.#checkAvailability(clusterView, now);
     this.#checkLeader(clusterView, now);
   }
 
@@ -116,9 +145,27 @@ class OutageLog {
     );
     const reached = `${scribes.filter(({ isReached }) => isReached).length} of ${scribes.length}`;
     for (const { scribeId, storageUuid, address, isReached } of scribes) {
-      if (this.#scribes.get(storageUuid)?.shouldReport(isReached, now, !isReached) === true)
-        this.#log.warn({ scribeId, address, reached }, isReached ? 'scribe back' : 'scribe lost');
+      const fields = { scribeId, address, reached };
+      const isExcused = !isReached && this.#plannedStops.excuses(storageUuid);
+      if (isExcused && !this.#stopped.has(storageUuid)) {
+        this.#stopped.add(storageUuid);
+        this.#log.info(fields, 'scribe stopped as planned');
+      }
+      if (isReached && this.#stopped.delete(storageUuid)) this.#log.info(fields, 'scribe restarted');
+      if (isExcused || this.#scribes.get(storageUuid)?.shouldReport(isReached, now, !isReached) !== true) continue;
+      const reason = `it was stopped on purpose, but has not returned within ${EXCUSED_MILLIS / 1000} s`;
+      const isOverdue = this.#stopped.delete(storageUuid);
+      this.#log.warn({ ...fields, ...(isOverdue && { reason }) }, isReached ? 'scribe back' : 'scribe lost');
     }
+  }
+
+  /** Whether planned stops explain an outage now. They do not if a scribe is also missing without a goodbye. */
+  #isOutagePlanned({ scribes, unavailableReason }: ClusterView, now: number): boolean {
+    const missing = scribes.filter(({ storageUuid, isReached }) => !isReached && this.#scribes.has(storageUuid));
+    const isLost = missing.some(({ storageUuid }) => !this.#plannedStops.excuses(storageUuid));
+    if (isLost || (missing.length === 0 && unavailableReason === null)) this.#excusedUntil = now;
+    else if (missing.length > 0) this.#excusedUntil = now + EXCUSED_MILLIS;
+    return now < this.#excusedUntil;
   }
 
   #checkAvailability({ unavailableReason }: ClusterView, now: number): void {

@@ -33,6 +33,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     workerId: options.workerId,
     incarnation: current?.identity.incarnation ?? '',
     clusterId: options.clusterId,
+    ...(options.shard !== undefined && options.shard !== 0 && { shard: options.shard }),
     ...(options.zone !== undefined && { zone: options.zone }),
     ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
     ...(options.listedPeers !== undefined && { peers: options.listedPeers() }),
@@ -48,6 +49,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     // machine (`isNamed`). Before that, workers may run different code, and their states need not match.
     digests: current?.host.isNamed === true ? current.host.digests : [],
     sessions: current?.host.sessions ?? 0,
+    bounds: current?.jobs?.boundsWatch.bounds ?? [],
     snapshots: current?.jobs?.snapshots.status ?? { lastError: null, failures: 0, logBytes: null },
     role: core?.role ?? 'learner',
     term: core?.term ?? 0,
@@ -94,6 +96,11 @@ export function summaryOf(sources: AlarmSources, current: Incarnation | null) {
     /** Whether this worker has applied all entries that earlier leaders committed. */
     isCurrent: driver !== null && driver.appliedTerm === driver.core.term,
     configuration: driver?.core.configuration.configuration,
+    /** The newest configuration that this worker knows, if that is committed. */
+    committedConfiguration:
+      driver !== null && driver.core.configuration.id.index <= driver.core.commit
+        ? driver.core.configuration
+        : undefined,
     alarms: allAlarms(sources),
   };
 }
@@ -102,7 +109,8 @@ export function summaryOf(sources: AlarmSources, current: Incarnation | null) {
 function describeMachine(
   machine: WorkerIncarnationOptions['machine'],
   host: StateHost | undefined,
-): Pick<WorkerStatus, 'machine' | 'code' | 'startedCode' | 'machineSettings' | 'engine'> {
+): Pick<WorkerStatus, 'machine' | 'code' | 'startedCode' | 'machineSettings' | 'engine' | 'isIdle'> {
+  if (machine === null) return { machine: '', code: '', startedCode: '', isIdle: true };
   const code = host?.code.hash ?? '';
   if (isEngine(machine)) return { machine: machine.name, code, startedCode: code, engine: machine.status() };
   const name = host?.machineName ?? machine.name ?? '';

@@ -12,26 +12,28 @@
  * longer be asked for its zone.
  */
 
-import { FAILING_JOB, OPEN_CHANGE } from '../../../base/alarms/kinds.ts';
+import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
 import type { WorkerEffects, WorkerEvent } from '../../../core/effects.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { isStable } from '../../../core/membership.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
+import { laggingShards } from '../../../core/shard-lag.ts';
 import { REPLACE_AFTER_MILLIS } from '../../../core/timing.ts';
 import type { EntryId, ScribeMember, StorageUuid } from '../../../core/types.ts';
 import type { AnsweringScribe, Observation } from '../../../core/worker/observation.ts';
-import { type Decision, Reconciler } from '../../../core/worker/reconciler.ts';
+import { Reconciler } from '../../../core/worker/reconciler.ts';
 import { namesWorker } from '../../../net/address.ts';
 import type { JoinAnswer, JoinRequest } from '../../../net/rpc/ask-to-join.ts';
 import { readBatchAt } from '../../../net/rpc/log-reader.ts';
 import type { FoundScribe, PeerAnswer } from '../../../net/rpc/status-queries.ts';
+import { shardReportsIn } from '../../../net/status/shard-reports.ts';
 import { type ScribeStatus, textsIn, type WorkerStatus } from '../../../net/status/status.ts';
 import { reaches, type SpareState, type SparesStatus, zoneOf } from '../../../net/status/zones.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { RunningWorker } from '../running-worker.ts';
+import { ChangeRequests } from './change-requests.ts';
 
 /**
  * The pauses between two polls. A worker that only tracks zones polls seldom, because a zone changes only when its
@@ -44,10 +46,6 @@ const NEWCOMER_MILLIS = 5000;
 const FIRST_ANSWER_MILLIS = 1000;
 /** The most newcomers that are remembered. */
 const MAX_NEWCOMERS = 2 * MAX_SCRIBES;
-/** The alarm `open-change` is raised when the reconciler has not been at rest for this long. */
-const ALARM_MILLIS = 15_000;
-
-type Step = Extract<Decision, { change: unknown }>;
 
 const isIntact = ({ state, noSpace, damaged, objects, dataBlobs }: ScribeStatus): boolean =>
   state === 'ok' &&
@@ -71,6 +69,7 @@ export class ReconcilerDriver implements DriverObserver {
   readonly #afterMillis: number;
   readonly #tracksZones: boolean;
   readonly #reconciler: Reconciler;
+  readonly #requests: ChangeRequests;
   #zones = new Map<StorageUuid, string | null>();
   readonly #newcomers = new Map<StorageUuid, { readonly member: ScribeMember; readonly askedAt: number }>();
   /** The addresses on the scribes' lists at the last poll. A member may answer at such an address after a move. */
@@ -86,16 +85,7 @@ export class ReconcilerDriver implements DriverObserver {
   /** True if the next poll must give the reconciler an observation, because a scribe waits for its verdict. */
   #isAsked = false;
   #cancelTimer = (): void => {};
-  #decision: Decision = { kind: 'none' };
-  /** When the reconciler began to wait or to ask for changes; null while it is at rest. */
-  #busySince: number | null = null;
-  /** True while the checks that precede a requested change are running. */
-  #isChecking = false;
-  /** The last change that was refused, and the reason. */
-  #refused: { readonly what: string; readonly why: string; readonly at: number } | null = null;
   #spares: SparesStatus['spares'] = [];
-  /** The description and time of the last change that this worker requested; null if there was none. */
-  #last: { readonly what: string; readonly at: number } | null = null;
 
   constructor(worker: RunningWorker) {
     const { spares, zone, replaceAfterMillis = REPLACE_AFTER_MILLIS.default } = worker.options;
@@ -104,6 +94,7 @@ export class ReconcilerDriver implements DriverObserver {
     this.#afterMillis = replaceAfterMillis;
     this.#tracksZones = zone !== undefined || spares !== undefined;
     this.#reconciler = new Reconciler(replaceAfterMillis);
+    this.#requests = new ChangeRequests(worker, () => void this.#poll());
     worker.driver.observe(this);
     if (this.#tracksZones || this.#decides) this.#pollAfter(PAUSE_MILLIS.busy);
   }
@@ -112,8 +103,9 @@ export class ReconcilerDriver implements DriverObserver {
     if (!this.#tracksZones) return {};
     const scribeZones = Object.fromEntries(this.#zones);
     if (this.#spareAddresses.length === 0) return { scribeZones };
-    const last = this.#last && { what: this.#last.what, ageMillis: systemClock.now() - this.#last.at };
-    const waiting = this.#decision.kind === 'wait' && this.#decision.isForSpare ? this.#decision.why : null;
+    const { decision, last: requested } = this.#requests;
+    const last = requested && { what: requested.what, ageMillis: systemClock.now() - requested.at };
+    const waiting = decision.kind === 'wait' && decision.isForSpare ? decision.why : null;
     return { scribeZones, spares: { afterMillis: this.#afterMillis, spares: this.#spares, waiting, last } };
   }
 
@@ -133,8 +125,9 @@ export class ReconcilerDriver implements DriverObserver {
     await this.#poll(true);
     if (!this.#leads || this.#observedTerm !== term) throw driver.notLeader();
     const verdict = this.#reconciler.verdictOn(member);
-    const isOwnStep = 'change' in this.#decision && 'member' in this.#decision.change;
-    const refusal = isOwnStep ? this.#refusal : null;
+    const { decision } = this.#requests;
+    const isOwnStep = 'change' in decision && 'member' in decision.change;
+    const refusal = isOwnStep ? this.#requests.refusal : null;
     const commitIndex = driver.core.commit;
     const mayDiscard = !isNewcomer && verdict.isDispensable && verdict.isListed === true;
     const sharesHistory = mayDiscard && committed.index <= commitIndex && (await this.#isInHistory(committed));
@@ -154,7 +147,7 @@ export class ReconcilerDriver implements DriverObserver {
 
   stepped({ changed }: WorkerEffects, { kind }: WorkerEvent): void {
     if (!changed && kind !== 'linkUp' && kind !== 'linkDown') return;
-    if (this.#decides || this.#busySince !== null) void this.#poll();
+    if (this.#decides || !this.#requests.isAtRest) void this.#poll();
   }
 
   stop(): void {
@@ -174,13 +167,6 @@ export class ReconcilerDriver implements DriverObserver {
     const followsLists = hasLists && configuration.scribes.length > 1;
     const hasWork = this.#spareAddresses.length + this.#newcomers.size > 0 || !isStable(configuration);
     return this.#leads && (followsLists || hasWork);
-  }
-
-  /** Why the change that the reconciler asks for was refused; null if it was not. */
-  get #refusal(): string | null {
-    const refused = this.#refused;
-    const isCurrent = 'what' in this.#decision && this.#decision.what === refused?.what;
-    return isCurrent ? `the change "${refused.what}" was refused: ${refused.why}` : null;
   }
 
   /** Starts a poll as soon as no other poll is running, and resolves when that poll has ended. Never rejects. */
@@ -236,28 +222,13 @@ export class ReconcilerDriver implements DriverObserver {
     const agree = lists.every((list) => seen.configuration.scribes.every(({ address }) => list.includes(address)));
     this.#listed = [...new Set(lists.flat())];
     this.#isQuiet = decision.kind === 'none' && agree && this.#spareAddresses.length === 0;
-    this.#carryOut(decision);
+    this.#requests.carryOut(decision);
   }
 
   #rest(): void {
     this.#spares = [];
     this.#isQuiet = false;
-    this.#carryOut({ kind: 'none' });
-  }
-
-  #carryOut(decision: Decision): void {
-    const { alarms, options } = this.#worker;
-    const before = this.#decision;
-    this.#decision = decision;
-    if (decision.kind === 'wait' && (before.kind !== 'wait' || before.why !== decision.why))
-      options.log[decision.isForSpare ? 'warn' : 'info']({}, decision.why);
-    // The health checker has an alarm of its own for a wait that concerns a spare.
-    const isAtRest = decision.kind === 'none' || (decision.kind === 'wait' && decision.isForSpare === true);
-    this.#busySince = isAtRest ? null : (this.#busySince ?? systemClock.now());
-    const why = decision.kind === 'wait' ? decision.why : this.#refusal;
-    if (this.#busySince === null) alarms.clear(OPEN_CHANGE);
-    else if (why !== null && systemClock.now() - this.#busySince >= ALARM_MILLIS) alarms.raise(OPEN_CHANGE, why);
-    if ('change' in decision) this.#request(decision);
+    this.#requests.carryOut({ kind: 'none' });
   }
 
   #learnZones(scribes: readonly FoundScribe[]): void {
@@ -313,6 +284,7 @@ export class ReconcilerDriver implements DriverObserver {
         const list = textsIn(peers);
         return list === null ? [] : { workerId, peers: list };
       }),
+      laggingShards: laggingShards(configuration, configuration, shardReportsIn(statuses)),
       newcomers,
       spareAddresses: this.#spareAddresses,
       spares: scribes
@@ -320,45 +292,5 @@ export class ReconcilerDriver implements DriverObserver {
         .map(({ address, status: { scribeId, storageUuid } }) => ({ scribeId, storageUuid, address })),
       zoneOf: (storageUuid) => this.#zones.get(storageUuid),
     };
-  }
-
-  /**
-   * Requests a change without waiting for it. The polls must continue, to notice if a scribe fails while it joins.
-   *
-   * The change goes through the same checks as an operator's change, and those checks may take seconds. So the change
-   * is dropped if the reconciler no longer asks for it by then. A cancellation needs no checks.
-   */
-  #request({ kind, change, what }: Step): void {
-    const { members, driver, options, changeMembers } = this.#worker;
-    const refusedAt = this.#refused?.what === what ? this.#refused.at : null;
-    if (this.#isChecking || (refusedAt !== null && systemClock.now() - refusedAt < PAUSE_MILLIS.busy)) return;
-    const decidedIn = driver.core.configuration;
-    let hasBegun = false;
-    const begin = (): void => {
-      const isWanted = 'what' in this.#decision && this.#decision.what === what;
-      if (!isWanted || driver.core.configuration !== decidedIn)
-        throw new ScriptoriumError('CHANGE_REFUSED', 'the members or the lists of peers have changed meanwhile');
-      hasBegun = true;
-      this.#isChecking = false;
-      if (refusedAt !== null) return; // the first attempt was logged
-      options.log.warn({ change }, what);
-      options.metrics.history.note('fault', { detail: what });
-      this.#last = { what, at: systemClock.now() };
-    };
-    this.#isChecking = true;
-    if (kind === 'undo') begin();
-    (kind === 'undo' ? members.change(change) : changeMembers(change, begin)).then(
-      () => {
-        this.#refused = null;
-        options.log.info({ change }, 'the membership change is complete');
-        void this.#poll();
-      },
-      ({ message }: Error) => {
-        if (!hasBegun) this.#isChecking = false;
-        if (this.#refused?.why !== message)
-          options.log.warn({ change, error: message }, 'this leader could not complete the change');
-        this.#refused = { what, why: message, at: systemClock.now() };
-      },
-    );
   }
 }

@@ -22,8 +22,8 @@ export class ForwardingClients {
   to(address: string): Promise<Client> {
     if (this.#present?.address === address) return this.#present.client;
     if (this.#present !== null) this.#leave(this.#present.client);
-    const { clusterId, security: tls } = this.#access;
-    const client = Client.connect({ workers: [address], clusterId, tls, discover: false });
+    const { clusterId, shard, security: tls } = this.#access;
+    const client = Client.connect({ workers: [address], clusterId, shard, tls, discover: false });
     this.#present = { address, client };
     return client;
   }

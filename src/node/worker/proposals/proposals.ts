@@ -16,7 +16,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
-import { type Batch, type BulkKind, type DataBlobRange, type Index, lastIndex } from '../../../core/types.ts';
+import { type Batch, type DataBlobRange, type Index, lastIndex } from '../../../core/types.ts';
 import {
   BATCH_HEADROOM_BYTES,
   type BatchPlace,
@@ -28,6 +28,7 @@ import type { OutOfLineValue } from '../../../wire/batch/bulk.ts';
 import { EntryWriter, PLACE_BYTES } from '../../../wire/batch/entries.ts';
 import { blocksIn, pieceIn, sizeOf, toggleSalt } from '../../../wire/blob.ts';
 import { emptyResults, splitResults } from '../../../wire/results.ts';
+import type { Answering } from '../built-in-service.ts';
 import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
 import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
@@ -85,8 +86,12 @@ export class Outcomes {
   applied = 0;
   readonly failed = new Map<ErrorCode, number>();
 
+  countFailure(code: ErrorCode): void {
+    this.failed.set(code, (this.failed.get(code) ?? 0) + 1);
+  }
+
   fail(proposal: Proposal, error: ScriptoriumError): void {
-    this.failed.set(error.code, (this.failed.get(error.code) ?? 0) + 1);
+    this.countFailure(error.code);
     proposal.settle({ kind: 'failed', error });
   }
 
@@ -126,6 +131,7 @@ interface InFlight {
   readonly batch: Batch;
   readonly buffer: BatchBuffer | undefined;
   readonly proposals: readonly Proposal[];
+  readonly queuedAt: number;
   readonly encodedAt: number;
   committedAt: number;
 }
@@ -133,6 +139,8 @@ interface InFlight {
 export class Proposals {
   /** When to close a data blob. The service that accepts out-of-line values sets these limits. */
   dataBlobLimits: DataBlobLimits = { dataBlobBytes: 0, dataBlobMillis: 0 };
+  /** Called with each applied batch of commands, before its proposals get their results. */
+  beforeAnswers: ((batch: Answering) => void) | null = null;
   readonly #dataBlob = new OpenDataBlob();
   readonly #limits: ProposalLimits;
   readonly #outcomes: Outcomes;
@@ -274,19 +282,7 @@ export class Proposals {
   sealDataBlob(at: BatchPlace, now: number): Batch {
     assert(this.#forming[0]?.isBegun !== true, 'a data blob stays open until the commands that refer to it are logged');
     this.#dataBlob.close();
-    return this.#sealBulk(
-      'outOfLineValue',
-      at,
-      { dataBlob: 0, offset: 0, length: 0 },
-      this.#copy(new Uint8Array(0)),
-      now,
-    );
-  }
-
-  /** Returns a bulk batch with a plan, from which the scribes assemble a data blob. The caller must append it. */
-  sealPlan(dataBlob: number, plan: Uint8Array, settle: Proposal['settle'], at: BatchPlace, now: number): Batch {
-    const proposal = { count: 1, bytes: 0, evenIfFull: true, timeoutMillis: 0, write() {}, settle };
-    return this.#sealBulk('plan', at, { dataBlob, offset: 0, length: plan.length }, this.#copy(plan), now, [proposal]);
+    return this.#sealBulk(at, { dataBlob: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
   }
 
   /**
@@ -302,19 +298,12 @@ export class Proposals {
     toggleSalt(sums, place.dataBlob, blocksIn(place.offset));
     bulk.placed?.(place);
     this.#queuedBytes -= bulk.content.length;
-    return this.#sealBulk('outOfLineValue', at, place, bulk, now);
+    return this.#sealBulk(at, place, bulk, now);
   }
 
-  #sealBulk(
-    kind: BulkKind,
-    at: BatchPlace,
-    place: DataBlobRange,
-    { content, buffer }: Bulk,
-    now: number,
-    proposals: readonly Proposal[] = [],
-  ): Batch {
-    const batch = encodeBulkInPlace(kind, at, place, content);
-    this.#uncommitted.push({ batch, buffer, proposals, encodedAt: now, committedAt: now });
+  #sealBulk(at: BatchPlace, place: DataBlobRange, { content, buffer }: Bulk, now: number): Batch {
+    const batch = encodeBulkInPlace('outOfLineValue', at, place, content);
+    this.#uncommitted.push({ batch, buffer, proposals: [], queuedAt: now, encodedAt: now, committedAt: now });
     return batch;
   }
 
@@ -347,7 +336,7 @@ export class Proposals {
       firstIndex,
       timestampMillis,
     });
-    this.#uncommitted.push({ batch, buffer, proposals, encodedAt: now, committedAt: now });
+    this.#uncommitted.push({ batch, buffer, proposals, queuedAt: since, encodedAt: now, committedAt: now });
     this.#size.loaded(this.#queuedBytes + bytesOf(this.#uncommitted) + bytesOf(this.#committed));
     return { batch, queuedSince: since };
   }
@@ -404,7 +393,7 @@ export class Proposals {
    * Gives the proposals of an applied batch their results. Returns the time at which the batch was committed, or null
    * if another worker created the batch.
    */
-  applied(batch: Batch, answered: Uint8Array | null): number | null {
+  applied(batch: Batch, answered: Uint8Array | null, now: number): number | null {
     const entry = this.#committed[0];
     if (entry === undefined || !isSame(entry.batch, batch)) return null;
     const results = batch.kind === 'command' ? answered : emptyResults(batch.count);
@@ -414,11 +403,17 @@ export class Proposals {
     if (entry.proposals.length === 0) return entry.committedAt;
     if (batch.place === undefined) this.#size.applied(batch.bytes.length, results.length);
     let firstIndex = batch.firstIndex;
-    const parts = entry.proposals.length === 1 ? [results] : splitResults(results, entry.proposals);
+    const { queuedAt, encodedAt: sentAt, committedAt } = entry;
+    const { count } = batch;
+    const failedIndexes: Index[] = [];
+    const answering = { firstIndex, count, queuedAt, sentAt, committedAt, appliedAt: now, results, failedIndexes };
+    if (batch.kind === 'command') this.beforeAnswers?.(answering);
+    const parts = entry.proposals.length === 1 ? [answering.results] : splitResults(answering.results, entry.proposals);
     assert(parts.length === entry.proposals.length, 'each proposal of a batch gets its own results');
-    this.#outcomes.applied += parts.length;
     for (let position = 0; position < parts.length; position += 1) {
       const proposal = entry.proposals[position] as Proposal;
+      if (hasIndexIn(failedIndexes, firstIndex, proposal.count)) this.#outcomes.countFailure('COMMAND_FAILED');
+      else this.#outcomes.applied += 1;
       proposal.settle({ kind: 'applied', firstIndex, results: parts[position] as Uint8Array });
       firstIndex += proposal.count;
     }
@@ -465,6 +460,11 @@ export class Proposals {
     this.#uncommitted = [];
     this.#displaced = [];
   }
+}
+
+function hasIndexIn(indexes: readonly Index[], first: Index, count: number): boolean {
+  for (const index of indexes) if (index >= first && index < first + count) return true;
+  return false;
 }
 
 const bytesOf = (all: readonly InFlight[]): number => all.reduce((bytes, { batch }) => bytes + batch.bytes.length, 0);

@@ -24,7 +24,7 @@
  */
 
 import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
-import { systemClock } from '../../../base/clock.ts';
+import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
 import { nodeMajorIn } from '../../machine/code.ts';
@@ -70,6 +70,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   /** State hashes that the state machine has already computed, for marks that `verify` has not reached yet. */
   #made: StateHash[] = [];
   #cancelAsking: (() => void) | null = null;
+  /** The callbacks of `awaitVerified`. They are called after each matching state hash, and when the worker stops. */
+  readonly #awaiting = new Set<() => void>();
 
   constructor(worker: RunningWorker) {
     const { driver, options, alarms, host } = worker;
@@ -110,6 +112,29 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
   }
 
+  /**
+   * Waits until the entries up to `index` are verified. Resolves with false if that takes more than `millis`. Rejects if
+   * the worker stops or restarts first, as it does when a state hash differs.
+   */
+  async awaitVerified(index: Index, millis: number): Promise<boolean> {
+    const { driver, signal } = this.#worker;
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        cancel();
+        this.#awaiting.delete(check);
+        resolve();
+      };
+      const check = (): void => {
+        if (this.verifiedThrough >= index || signal.aborted || driver.isStopped) end();
+      };
+      const cancel = setStallAwareTimeout(systemClock, millis, end);
+      this.#awaiting.add(check);
+      check();
+    });
+    signal.throwIfAborted();
+    return this.verifiedThrough >= index;
+  }
+
   verify(batches: readonly Batch[]): void {
     const { driver } = this.#worker;
     for (const batch of batches) {
@@ -139,6 +164,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
 
   stopped(): void {
     this.#cancelAsking?.();
+    for (const check of this.#awaiting) check();
   }
 
   #stopBefore(entry: Index, why: string): void {
@@ -195,6 +221,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const difference = differenceOf(logged, isStandIn ? { ...this.marked, digest: logged.digest } : this.marked);
     if (difference === null) {
       this.verifiedThrough = logged.index;
+      for (const check of this.#awaiting) check();
       if (logged.digest !== null && !isStandIn)
         this.#unconfirmedFrom = this.unverified === null ? null : logged.index + 1;
       return;

@@ -45,6 +45,8 @@ const STOP_MILLIS = 8000;
  * two waits together stay below the 30 seconds after which process supervisors commonly kill a process.
  */
 const LAST_WORKER_MILLIS = 17_000;
+/** A stopping scribe may fail a request a moment before its goodbye arrives. The goodbye is awaited for this long. */
+const GOODBYE_MILLIS = 500;
 
 /** Resolves when `work` has resolved or rejected, or after `millis` at the latest. */
 const atMost = (millis: number, work: Promise<unknown>): Promise<void> =>
@@ -68,8 +70,6 @@ export class StateHashWriter implements DriverObserver {
   #cancelTimer: (() => void) | null = null;
   /** Resolves when the last call of `#logStateHash` has ended. */
   #turn: Promise<unknown> = Promise.resolve();
-  /** Callbacks of `#until` that wait for the driver's next step. */
-  #waiting: (() => void)[] = [];
   /** Number of operations that are holding new commands back. */
   #holds = 0;
   /** Whether another worker has connected since `#considerNewcomers` last ran. */
@@ -108,7 +108,6 @@ export class StateHashWriter implements DriverObserver {
   }
 
   stepped(_effects: WorkerEffects, event: WorkerEvent): void {
-    this.#wake();
     if (event.kind !== 'linkUp' || event.peer.role !== 'worker') return;
     this.#hasNewcomer = true;
     this.applied();
@@ -116,7 +115,6 @@ export class StateHashWriter implements DriverObserver {
 
   stopped(): void {
     this.#cancelTimer?.();
-    this.#wake();
   }
 
   /** Logs a state hash if one is due, and waits at most TRANSFER_MILLIS for that. Never rejects. */
@@ -153,7 +151,7 @@ export class StateHashWriter implements DriverObserver {
     const [alike] = await this.#learnersOn(NODE_MAJOR);
     if (alike !== undefined && (await this.#transferToAlike(alike))) return;
     this.#holds++; // never released, because the snapshot must include every command that this worker has answered
-    const isTransferred = await this.#transferAfter(STOP_MILLIS, () => this.#leaveSnapshot(), null);
+    const isTransferred = await this.#transferAfter(STOP_MILLIS, () => this.#leaveSnapshotIfPossible(), null);
     if (!isTransferred && this.#lastSnapshot !== null) await atMost(LAST_WORKER_MILLIS, this.#lastSnapshot);
   }
 
@@ -171,10 +169,6 @@ export class StateHashWriter implements DriverObserver {
     return (
       this.#guard.changedAt > this.#guard.verifiedThrough || this.#guard.followsOtherVersion || this.#owesStateHash
     );
-  }
-
-  #wake(): void {
-    if (this.#waiting.length > 0) for (const wake of this.#waiting.splice(0)) wake();
   }
 
   /**
@@ -220,6 +214,18 @@ export class StateHashWriter implements DriverObserver {
     this.#holds--;
     driver.step({ kind: 'tick' });
     return isTransferred;
+  }
+
+  /** Leaves a snapshot, unless the whole cluster is being stopped and too few scribes are left to store one. */
+  async #leaveSnapshotIfPossible(): Promise<void> {
+    const { readiness, log } = this.#worker.options;
+    try {
+      if (!readiness.isClusterStopping) return await this.#leaveSnapshot();
+    } catch (error) {
+      if (!readiness.isClusterStopping) await pause(GOODBYE_MILLIS);
+      if (!readiness.isClusterStopping) throw error;
+    }
+    log.info({}, 'most scribes have stopped, so this worker leaves no snapshot; the next start replays the log');
   }
 
   async #leaveSnapshot(): Promise<void> {
@@ -317,7 +323,7 @@ export class StateHashWriter implements DriverObserver {
     const { core } = this.#worker.driver;
     for (const { term } = core; this.#leads && core.term === term; ) {
       if (holds()) return true;
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
+      await this.#worker.driver.nextStep();
     }
     return false;
   }

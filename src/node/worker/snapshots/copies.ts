@@ -5,7 +5,6 @@
  */
 
 import { NOTABLE_MILLIS, UNREPEATABLE_STATE } from '../../../base/alarms/kinds.ts';
-import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
@@ -15,7 +14,7 @@ import type { MachineHost } from '../../machine/host.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
 import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import type { RunningWorker } from '../running-worker.ts';
-import { DutyCycle } from './duty-cycle.ts';
+import type { DutyCycle } from './duty-cycle.ts';
 import { describe, Shadow } from './shadow.ts';
 
 /** The state that was rebuilt from the scribes differs from this worker's live state. */
@@ -44,21 +43,15 @@ export class Copies {
 
   /**
    * Copies normally run at a low priority and pause between steps, to leave the processor to the live state machine.
-   * @param urgentBytes - A copy no longer pauses once more than this many bytes have been committed since this object
-   * was created.
-   * @param isAwaited - Returns true while a deploy or a shutdown is waiting for the copy. A copy does not pause during
-   * that time, and a copy that starts then runs at normal priority.
+   * @param duty - Decides about the pauses.
+   * @param isAwaited - Returns true while a deploy or a shutdown is waiting for the copy. A copy that starts then runs
+   * at normal priority.
    */
-  constructor(worker: RunningWorker, urgentBytes: number, isAwaited: () => boolean) {
-    const { driver, options, host } = worker;
+  constructor(worker: RunningWorker, duty: DutyCycle, isAwaited: () => boolean) {
     this.worker = worker;
     this.#isAwaited = isAwaited;
-    this.live = host.asThread();
-    const before = driver.committedBytes;
-    this.#duty = new DutyCycle(systemClock, {
-      isUrgent: () => isAwaited() || driver.committedBytes - before > urgentBytes,
-      served: () => driver.committedBytes + options.metrics.reads,
-    });
+    this.live = worker.host.asThread();
+    this.#duty = duty;
   }
 
   liveStateHash(): Promise<StateHash> {

@@ -1,12 +1,12 @@
 /**
- * Slows down background work on a copy of the state machine, such as taking a snapshot, by inserting pauses ("rests").
+ * Slows down background work, such as taking a snapshot, by inserting pauses ("rests").
  * A low priority is not enough: with few processors, or under a container's CPU quota, continuous work can make every
  * other process wait for up to 100 ms.
  */
 import type { Clock } from '../../../base/clock.ts';
 
 /** A rest lasts this many times as long as the work before it. */
-const REST_SHARE = 4;
+export const REST_SHARE = 4;
 /** Work continues without a rest until it has lasted this long, because timers are too coarse for shorter rests. */
 const MIN_WORK_MILLIS = 2;
 /** The longest rest. Work that would earn a longer rest has spent most of its time waiting for I/O, not computing. */
@@ -41,7 +41,7 @@ export class DutyCycle {
   }
 
   /** Yields the same items, with rests in between. Both producing and consuming an item count as work. */
-  async *spread<T>(items: AsyncIterable<T>): AsyncGenerator<T, void> {
+  async *spread<T>(items: AsyncIterable<T> | Iterable<T>): AsyncGenerator<T, void> {
     let since = this.#clock.now();
     for await (const item of items) {
       yield item;
@@ -50,6 +50,15 @@ export class DutyCycle {
       if (this.yields) await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
       since = this.#clock.now();
     }
+  }
+
+  /**
+   * Rests after a step of work whose duration is known.
+   * @param waitedMillis - How long the step has waited for other work. That time counts as rest.
+   */
+  async restAfter(workMillis: number, waitedMillis: number): Promise<void> {
+    const millis = Math.min(REST_SHARE * workMillis - waitedMillis, LONGEST_REST_MILLIS);
+    if (millis >= MIN_WORK_MILLIS && this.yields) await this.#rest(millis);
   }
 
   #isIdle(): boolean {

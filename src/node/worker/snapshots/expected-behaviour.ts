@@ -11,6 +11,7 @@
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
+import type { Batch } from '../../../core/types.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import type { Shadow } from './shadow.ts';
@@ -40,6 +41,8 @@ export interface ExpectedBehaviour {
   readonly answers: readonly Answered[];
   /** Resolves with a state hash of the live state at a later index. Every call gives the same state hash. */
   later(): Promise<StateHash>;
+  /** The batches after the snapshot, up to the index of `later()`. If they are absent, the scribes supply them. */
+  readonly following?: readonly Batch[];
   /**
    * The result of the rehearsal on a copy of the original state. The copy followed the log up to the index of
    * `later()`, and then applied `commands` a second time, which gave the state hash `after`. Null if there was no such
@@ -95,14 +98,14 @@ export const unlessItDies = <T>(calls: Promise<T>): Promise<T | null> =>
  * commands to the copy, so the copy must be discarded afterwards.
  */
 export async function findFault(restored: Shadow, expected: ExpectedBehaviour): Promise<string | null> {
-  const { stateHash, answers, rehearsal } = expected;
+  const { stateHash, answers, following, rehearsal } = expected;
   const { host } = restored;
   const atOnce = differenceOf(stateHash, await host.stateHash());
   if (atOnce !== null) return atOnce;
   const answered = await findOtherAnswer(host, answers);
   if (answered !== null) return answered;
   const later = await expected.later();
-  await restored.catchUp(later.index);
+  await (following === undefined ? restored.catchUp(later.index) : restored.follow(following));
   const afterwards = differenceOf(later, await host.stateHash());
   if (afterwards !== null || rehearsal === null) return afterwards;
   const isSame = differenceOf(rehearsal.after, await restored.rehearse(rehearsal.commands)) === null;

@@ -3,17 +3,19 @@
  * grown enough, when disks run short of space, or when no scribe has an undamaged copy of the newest snapshot. If the
  * log grows too fast while the snapshot is being taken, this file also slows down writes.
  *
- * A snapshot is usually taken from a copy of the state that is "rebuilt" from the last snapshot and the log. If the
- * state is small, the live state can be copied instead, which is cheaper under a heavy load (small-state.ts).
+ * If the state machine can freeze its state, the snapshot is taken from the live state (frozen-snapshot.ts). Otherwise
+ * it is usually taken from a copy of the state that is "rebuilt" from the last snapshot and the log. If such a state is
+ * small, the live state can be copied instead, which is cheaper under a heavy load (small-state.ts).
  *
  * The log size at which a snapshot is due is called the threshold. It is the option `snapshotLogBytes`, or the size of
  * the last snapshot if that is larger. The scheduler polls once a second, but only some polls ask the scribes how large
- * their log is.
+ * their log is. Their answers also tell whether a log that stands still lacks space (`noSpace`).
  */
 
 import { SLOWED_WRITES } from '../../../base/alarms/kinds.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
+import type { ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import { isShortage } from '../../../base/shortage.ts';
 import { assert } from '../../../core/assert.ts';
@@ -21,6 +23,7 @@ import type { Index } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
+import { noSpaceIn } from '../health/no-space.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { FOLLOWING_BYTES } from './expected-behaviour.ts';
 import { SMALL_STATE_BYTES } from './small-state.ts';
@@ -52,6 +55,15 @@ const coveredBy = ({ snapshot }: ScribeStatus): Index => snapshot?.index ?? 0;
 const knownTo = (status: ScribeStatus): Index =>
   Math.max(coveredBy(status), status.logStart.index, ...status.objects.damaged.map(({ index }) => index ?? 0));
 
+/** What the scribes report about the newest snapshot and the log after it. */
+interface Stored {
+  /** The size of the state in the newest snapshot; 0 if there is no snapshot. */
+  readonly snapshotBytes: number;
+  readonly logBytes: number;
+  /** True if fewer than a quorum of scribes have enough space. */
+  readonly isShortOfSpace: boolean;
+}
+
 export class SnapshotScheduler {
   readonly #worker: RunningWorker;
   readonly #snapshots: Snapshots;
@@ -69,6 +81,10 @@ export class SnapshotScheduler {
   #lostSince: number | null = null;
   #retry = { at: 0, millis: RETRY_MILLIS.min };
   #isRebuilding = false;
+  /** The commit index at the last poll, if entries had then waited since the poll before. Otherwise null. */
+  #stalledAt: Index | null = null;
+  /** The lack of space that the scribes have reported while the log stood at `#stalledAt`. */
+  #noSpace: ScriptoriumError | null = null;
 
   constructor(worker: RunningWorker, snapshots: Snapshots) {
     this.#worker = worker;
@@ -82,6 +98,13 @@ export class SnapshotScheduler {
     return this.#isRebuilding;
   }
 
+  /** The refusal for new commands while this leader can commit nothing for lack of space. Any commit ends it. */
+  get noSpace(): ScriptoriumError | null {
+    if (this.#noSpace === null) return null;
+    const { role, commit } = this.#worker.driver.core;
+    return role === 'leader' && commit === this.#stalledAt ? this.#noSpace : null;
+  }
+
   stop(): void {
     this.#repeated.stop();
   }
@@ -93,8 +116,24 @@ export class SnapshotScheduler {
 
   /** Takes a snapshot now, whether or not one is due. A leader delegates the work to another worker if it can. */
   async takeNow(): Promise<Snapshot> {
-    const { snapshotBytes, logBytes } = await this.#pollScribes();
-    return await this.#snapshots.order(snapshotBytes + logBytes);
+    if (this.#worker.learners().length === 0) return await this.#snapshots.take();
+    return await this.#order(await this.#pollScribes(), () => this.#snapshots.take());
+  }
+
+  /**
+   * Has a snapshot taken, by a learner if that is worthwhile. A learner that freezes its state must wait about a second
+   * for the leader's state hash. That takes longer than writing a small state, and full disks may prevent it.
+   */
+  #order({ snapshotBytes, logBytes, isShortOfSpace }: Stored, takeHere: () => Promise<Snapshot>): Promise<Snapshot> {
+    const isSmall = (snapshotBytes > 0 ? snapshotBytes : logBytes) <= SMALL_STATE_BYTES;
+    if (this.#worker.host.canFreeze && (isSmall || isShortOfSpace)) return takeHere();
+    return this.#snapshots.order(snapshotBytes + logBytes, takeHere);
+  }
+
+  /** Whether a snapshot needs a rebuild. An engine, such as Redis, copies its own state (`host.copy`). */
+  get #isRebuilt(): boolean {
+    const { host } = this.#worker;
+    return host.copy === null && !host.canFreeze;
   }
 
   async #poll(): Promise<void> {
@@ -104,29 +143,39 @@ export class SnapshotScheduler {
     const { failures, logBytes: bound } = this.#snapshots.status;
     const leads = core.role === 'leader' && core.missingEntry === null && bound !== null;
     if (!leads) this.#bytesWhenAsked = null;
-    if (failures === 0 && !(leads && (this.#shouldAskScribes(bound) || this.#lostSince !== null))) return;
-    const { snapshotBytes, logBytes, isShortOfSpace } = await this.#pollScribes();
+    this.#noteStall();
+    const mustAsk = leads ? this.#shouldAskScribes(bound) || this.#lostSince !== null : this.#stalledAt !== null;
+    if (failures === 0 && !mustAsk) return;
+    const stored = await this.#pollScribes();
     if (!leads) return;
+    const { snapshotBytes, logBytes, isShortOfSpace } = stored;
     // The threshold is at least the size of the last snapshot, or else a new snapshot would cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
-    // Only the state of a state machine is ever rebuilt. An engine, such as Redis, copies its own state (`host.copy`).
-    const isRebuilt = this.#worker.host.copy === null;
-    // Under a heavy load, take the first snapshot early, while the log is short and a rebuild is cheap. That snapshot
-    // reveals the size of the state. If the state is small, later snapshots need no rebuild.
+    const isRebuilt = this.#isRebuilt;
+    // Under a heavy load, take the first snapshot early, while the log is short. It is then cheap to find out whether
+    // the state is small, and to rebuild the state if it is not.
     const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= ASK_FRACTION * bound;
     const isDue =
       logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
-    const isSmall = isRebuilt && snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES;
+    const mayBeSmall = this.#covered === 0 || (snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES);
     if (isDue && systemClock.now() >= this.#retry.at)
-      await this.#take(snapshotBytes + logBytes, enough, isBusy && isSmall);
+      await this.#take(stored, enough, isRebuilt && isBusy && mayBeSmall);
+  }
+
+  #noteStall(): void {
+    const { role, missingEntry, commit, tail } = this.#worker.driver.core;
+    const isServing = role === 'leader' && missingEntry === null;
+    const stalledAt = isServing && commit < this.#tailBefore ? commit : null;
+    if (stalledAt !== this.#stalledAt) this.#noSpace = null;
+    this.#stalledAt = stalledAt;
+    if (isServing) this.#tailBefore = tail.index;
   }
 
   /** Returns whether this poll should ask the scribes. `bound` is the value of the option `snapshotLogBytes`. */
   #shouldAskScribes(bound: number): boolean {
-    const { committedBytes, core } = this.#worker.driver;
-    const isStalled = core.commit < this.#tailBefore; // entries have waited since the last poll: the disks may be full
-    this.#tailBefore = core.tail.index;
+    const { committedBytes } = this.#worker.driver;
+    const isStalled = this.#stalledAt !== null; // the disks may be full
     const hasGrown = this.#bytesWhenAsked === null || committedBytes - this.#bytesWhenAsked > ASK_FRACTION * bound;
     if (++this.#polls < POLLS_BETWEEN && !hasGrown && !isStalled) return false;
     this.#bytesWhenAsked = committedBytes;
@@ -135,9 +184,10 @@ export class SnapshotScheduler {
   }
 
   /** Asks the scribes for the size of the newest snapshot and of the log after it, and whether a quorum has space. */
-  async #pollScribes(): Promise<{ snapshotBytes: number; logBytes: number; isShortOfSpace: boolean }> {
+  async #pollScribes(): Promise<Stored> {
     const { peers, driver, members } = this.#worker;
     const all = (await peers.scribes(members.memberAddresses)).map(({ status }) => status);
+    if (this.#stalledAt !== null) this.#noSpace = noSpaceIn(driver.core.configuration.configuration, all);
     const whole = Math.max(0, ...all.map(coveredBy));
     this.#covered = Math.max(this.#covered, ...all.map(knownTo));
     this.#lostSince = all.length > 0 && whole < this.#covered ? (this.#lostSince ?? systemClock.now()) : null;
@@ -154,30 +204,34 @@ export class SnapshotScheduler {
   /**
    * Takes a due snapshot.
    *
-   * @param bytes an estimate of how much a rebuild has to read.
    * @param enough the threshold: the log size at which a snapshot is due.
    * @param triesSmall whether to try copying the live state first, instead of rebuilding it.
    */
-  async #take(bytes: number, enough: number, triesSmall: boolean): Promise<void> {
+  async #take(stored: Stored, enough: number, triesSmall: boolean): Promise<void> {
     assert(!this.#isRebuilding, 'the scheduler takes one snapshot at a time');
     const { options, signal } = this.#worker;
     const endThrottle = this.#throttleWrites(enough);
     try {
       const small = triesSmall ? await this.#snapshots.takeSmall() : null;
-      this.#isRebuilding = small === null && this.#worker.host.copy === null;
-      const snapshot = small ?? (await this.#snapshots.order(bytes, () => this.#snapshots.takeApplied()));
+      this.#isRebuilding = small === null && this.#isRebuilt;
+      const snapshot = small ?? (await this.#order(stored, () => this.#snapshots.takeApplied()));
       this.#covered = Math.max(this.#covered, snapshot.id.index);
       this.#lostSince = null;
       this.#retry = { at: 0, millis: RETRY_MILLIS.min };
       options.log.info(
-        { index: snapshot.id.index, bytes: snapshot.bytes, isRebuilt: small === null },
+        { index: snapshot.id.index, bytes: snapshot.bytes, isRebuilt: this.#isRebuilding },
         'a snapshot was stored',
       );
     } catch (error) {
       // A shortage may pass at any moment, and an attempt that meets one is cheap.
       const millis = isShortage(error) ? RETRY_MILLIS.min : this.#retry.millis;
       this.#retry = { at: systemClock.now() + millis, millis: Math.min(2 * millis, RETRY_MILLIS.max) };
-      if (!signal.aborted) options.log.warn({ error: String(error) }, 'no snapshot was stored; the log keeps growing');
+      if (!signal.aborted)
+        options.readiness.logFailedWork(
+          'warn',
+          { error: String(error) },
+          'no snapshot was stored; the log keeps growing',
+        );
     } finally {
       this.#isRebuilding = false;
       endThrottle();

@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../../core/assert.ts';
-import { type CodeUpgrade, type Index, lastIndex, type SnapshotBase } from '../../../core/types.ts';
+import { type Batch, type CodeUpgrade, type Index, lastIndex, type SnapshotBase } from '../../../core/types.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import type { Described } from '../../../net/rpc/snapshots.ts';
 import {
@@ -95,15 +95,20 @@ export class Shadow {
     this.#base = described;
   }
 
-  /** Reads the log from the scribes and applies it up to the entry `until`, which must be the last of its batch. */
-  async catchUp(until: Index): Promise<void> {
-    assert(!this.#hasRehearsed, 'a copy does not follow the log after a rehearsal');
-    const { source, duty, poison } = this.#options;
+  /** Reads the log from the scribes and applies it, up to the end of the batch that has the entry `until`. */
+  catchUp(until: Index): Promise<void> {
+    const { source, duty } = this.#options;
     const { access, scribes, signal } = source;
     const reading = { ...access, isThrottled: () => duty.yields };
-    for await (const batch of duty.spread(
-      readClusterLog(reading, scribes, this.#base?.id, { until, ...(signal && { signal }) }),
-    )) {
+    return this.follow(readClusterLog(reading, scribes, this.#base?.id, { until, ...(signal && { signal }) }));
+  }
+
+  /** Applies committed batches, which must directly follow the state. */
+  async follow(batches: AsyncIterable<Batch> | Iterable<Batch>): Promise<void> {
+    assert(!this.#hasRehearsed, 'a copy does not follow the log after a rehearsal');
+    const { source, duty, poison } = this.#options;
+    const { signal } = source;
+    for await (const batch of duty.spread(batches)) {
       if (this.#waitingBytes + batch.bytes.length > RUN_BYTES) await this.#apply();
       const skipped = poison.skippedIn(batch.firstIndex, lastIndex(batch));
       if (batch.codeUpgrade !== undefined && skipped === undefined)

@@ -1,6 +1,10 @@
 /**
  * The entry point for taking snapshots. The scribes delete the log entries that a snapshot replaces, so a faulty
- * snapshot would lose data permanently. Each snapshot of a state machine is therefore verified first, in these steps:
+ * snapshot would lose data permanently. Each snapshot is therefore verified before the scribes may use it.
+ *
+ * A typed machine, named logs and the key-value store keep their state in stores of this package. Their snapshot is
+ * taken from the state that serves, and is verified by its digest and by reading it back (frozen-snapshot.ts). A
+ * byte-level state machine has a user's `snapshot` and `restore`, which need more care:
  * 1. Rebuild a temporary copy of the state from the last snapshot and the log (copies.ts, shadow.ts).
  * 2. Store that copy's snapshot on a quorum of scribes (take-snapshot.ts, storage.ts).
  * 3. Restore the snapshot into a second copy, and check that both copies behave alike (expected-behaviour.ts).
@@ -15,6 +19,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
+import { isOrderlyClose } from '../../../net/links/transport/close-codes.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { connectTo, type PeerAnswer } from '../../../net/rpc/status-queries.ts';
 import type { SnapshotsStatus, WorkerStatus } from '../../../net/status/status.ts';
@@ -28,6 +33,8 @@ import type { StateHashWriter } from '../replay/state-hash-writer.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from './catch-up.ts';
 import { Copies, NoCopy } from './copies.ts';
+import { DutyCycle } from './duty-cycle.ts';
+import { FrozenSnapshot } from './frozen-snapshot.ts';
 import type { Shadow } from './shadow.ts';
 import { SmallState } from './small-state.ts';
 import { SnapshotStorage } from './storage.ts';
@@ -49,6 +56,8 @@ export class Snapshots {
   #turn: Promise<unknown> = Promise.resolve();
   /** Number of unfinished calls of `urgently`. */
   #urgent = 0;
+  /** Number of unfinished calls of `take` for which an operator or an application is waiting. */
+  #requested = 0;
   /**
    * The queued attempt that has not begun yet, if any. New callers share it. They cannot share an attempt that is
    * already running, because that snapshot might not include their writes. `queries` collects the queries of all
@@ -60,6 +69,7 @@ export class Snapshots {
    * Null after a success.
    */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
+  #unchunkedIndex: Index | null = null;
 
   constructor(worker: RunningWorker, guard: ReplayGuard, stateHashWriter: StateHashWriter | null) {
     this.#stateHashWriter = stateHashWriter;
@@ -72,7 +82,12 @@ export class Snapshots {
     const { host, options } = this.#worker;
     const { snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = options;
     const logBytes = snapshotLogBytes > 0 && host.canSnapshot ? snapshotLogBytes : null;
-    return { lastError: this.#failed?.error ?? null, failures: this.#failed?.count ?? 0, logBytes };
+    return {
+      lastError: this.#failed?.error ?? null,
+      failures: this.#failed?.count ?? 0,
+      logBytes,
+      ...(this.#unchunkedIndex !== null && { unchunkedIndex: this.#unchunkedIndex }),
+    };
   }
 
   /**
@@ -85,9 +100,22 @@ export class Snapshots {
   /**
    * Takes a snapshot on this worker, with every write that was acknowledged before the call. Resolves when the snapshot
    * is verified and a quorum has it.
+   * A frozen state is written without rests, because the caller is waiting. Commands still run between its slices.
+   */
+  async take(): Promise<Snapshot> {
+    this.#requested++;
+    try {
+      return await this.takeFor([]);
+    } finally {
+      this.#requested--;
+    }
+  }
+
+  /**
+   * Like `take`, but for another worker, and as background work.
    * @param queries Additional queries for the verification. The restored copy must answer them as the original does.
    */
-  async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
+  async takeFor(queries: readonly Uint8Array[]): Promise<Snapshot> {
     this.#check();
     const isUnsure = (await catchUp(this.#worker)) !== null;
     // If the previous leader ran another version of Node.js, this worker may have computed a different state, so
@@ -134,7 +162,7 @@ export class Snapshots {
       // Ignore an error here. If it persists, the caller meets it again when it falls back to another method.
       const captured = await this.#small.capture(copies).catch(() => null);
       if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
-      return await this.#counted((storage) => new SnapshotAttempt(copies, storage, []).run(captured));
+      return await this.#counted((storage) => this.#attempt(copies, storage, []).run(captured));
     });
   }
 
@@ -149,7 +177,8 @@ export class Snapshots {
         return await copies.withRebuilt(({ copy }) => use(copy));
       } catch (error) {
         if (!(error instanceof NoCopy)) throw error;
-        this.#worker.options.log.warn(
+        this.#worker.options.readiness.logFailedWork(
+          'warn',
           { error: error.message },
           'the state cannot be rebuilt from the log; copying the live state instead',
         );
@@ -210,7 +239,7 @@ export class Snapshots {
       this.#next = null;
       return this.#counted((storage) =>
         worker.host.copy === null
-          ? new SnapshotAttempt(this.#copies(), storage, all).run()
+          ? this.#attempt(this.#copies(), storage, all).run()
           : takeEngineSnapshot(worker, worker.host.copy, storage),
       );
     };
@@ -228,6 +257,7 @@ export class Snapshots {
       const snapshot = await SnapshotStorage.marking(this.#worker, async (storage) => {
         const verified = await attempt(storage);
         this.#guard.checkMaySnapshot(); // check again: the snapshot may include entries applied since the first check
+        if (storage.isDeniedChunks) this.#unchunkedIndex = verified.id.index;
         return verified;
       });
       this.#failed = null;
@@ -239,9 +269,24 @@ export class Snapshots {
     }
   }
 
+  #attempt(copies: Copies, storage: SnapshotStorage, queries: readonly Uint8Array[]): SnapshotAttempt {
+    const duty = this.#duty(() => this.#urgent > 0 || this.#requested > 0);
+    return new SnapshotAttempt(copies, storage, new FrozenSnapshot(this.#worker, this.#guard, duty, storage), queries);
+  }
+
   #copies(): Copies {
-    const urgentBytes = URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY);
-    return new Copies(this.#worker, urgentBytes, () => this.#urgent > 0);
+    const isAwaited = (): boolean => this.#urgent > 0;
+    return new Copies(this.#worker, this.#duty(isAwaited), isAwaited);
+  }
+
+  /** Returns a duty cycle that makes no pauses while `isAwaited` returns true, or once the log has grown too much. */
+  #duty(isAwaited: () => boolean): DutyCycle {
+    const { driver, options } = this.#worker;
+    const urgentAt = driver.committedBytes + URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY);
+    return new DutyCycle(systemClock, {
+      isUrgent: () => isAwaited() || driver.committedBytes > urgentAt,
+      served: () => driver.committedBytes + options.metrics.reads,
+    });
   }
 
   #forDryRun<T>(work: (copies: Copies) => Promise<T>): Promise<T> {
@@ -359,6 +404,9 @@ class Delegation {
    */
   async #eligibleLearners(): Promise<string[]> {
     const { peers, learners, host } = this.#worker;
+    // Without a digest, no state hash shows that a learner's state is right. The learner would have to rebuild the
+    // state from the log, which costs far more than freezing the leader's state.
+    if (host.canFreeze && !host.asThread().hasDigest) return [];
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);
     const answers = await peers.workers(learners().filter((address) => !this.#shunned.has(address)));
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
@@ -377,9 +425,10 @@ class Delegation {
 
   /** Asks the workers for a snapshot, one after another. Resolves with null if none of them delivers one. */
   async #askInTurn(addresses: readonly string[], ending: AbortSignal): Promise<Snapshot | null> {
-    const { options, driver, signal } = this.#worker;
+    const { options, driver, signal, learners } = this.#worker;
     const queries = driver.live.recentQueries.filter(({ length }) => length <= MAX_QUERY_BYTES);
     for (const address of addresses) {
+      if (!learners().includes(address)) continue; // it has left while an earlier worker was asked
       try {
         const link = await connectTo(address, options.access);
         const close = (): void => link.close();
@@ -391,7 +440,9 @@ class Delegation {
           this.#shunned.set(address, systemClock.now() + SHUNNED_MILLIS);
           break;
         }
-        options.log.warn({ address, error: String(error) }, 'another worker could not take a snapshot');
+        const fields = { address, error: String(error) };
+        if (isOrderlyClose(error)) options.log.info(fields, 'another worker stopped while it took a snapshot');
+        else options.readiness.logFailedWork('warn', fields, 'another worker could not take a snapshot');
       }
     }
     return null;

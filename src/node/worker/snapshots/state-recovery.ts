@@ -18,10 +18,11 @@ import { membersOf, votersOf } from '../../../core/quorum.ts';
 import { compareIds, type Index, type LoggedConfiguration } from '../../../core/types.ts';
 import { listObjects, storageOf } from '../../../net/rpc/objects.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
-import { listSnapshots } from '../../../net/rpc/snapshots.ts';
+import { type ListedSnapshot, listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Access } from '../../../net/security.ts';
 import { idOfSnapshot, type ObjectId } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
+import { addressesToSearch } from '../members.ts';
 import { askOtherVersionForSnapshot, runsUserCode } from '../replay/node-version.ts';
 import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
@@ -60,6 +61,12 @@ interface Restoring {
   readBytes: number;
 }
 
+interface Listing {
+  /** Whether a scribe has been met at an address that this listing does not ask. */
+  isOutdated(): boolean;
+  readonly controller: AbortController;
+}
+
 export class StateRecovery {
   readonly #options: StateRecoveryOptions;
   /** Scribes whose reply led to neither a usable snapshot nor a full log. They are ignored for up to AGAIN_MILLIS. */
@@ -73,6 +80,8 @@ export class StateRecovery {
   #whyWaiting: string | null = null;
   /** The newest configuration that any scribe has reported; null before the first reply. */
   #newest: LoggedConfiguration | null = null;
+  /** The listing of snapshots that is under way; null if there is none. */
+  #listing: Listing | null = null;
   #cancel: () => void = () => {};
   readonly #ending = new AbortController();
 
@@ -101,6 +110,7 @@ export class StateRecovery {
     this.#cancel();
     this.#isBusy = true;
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker was stopped'));
+    this.#listing?.controller.abort(this.#ending.signal.reason);
   }
 
   /**
@@ -113,10 +123,12 @@ export class StateRecovery {
     { configuration, logStart, leader, leaderLive }: ProbeReply,
   ): Promise<InitialState | null> {
     if (this.#newest === null || compareIds(configuration.id, this.#newest.id) > 0) this.#newest = configuration;
+    if (this.#listing?.isOutdated() === true) this.#listing.controller.abort();
     if (this.#isBusy || this.#useless.has(from) || configuration.id.index === 0) return null;
     this.#isBusy = true;
     const address = this.#options.whereIs(from) ?? '';
-    const scribes = [...new Set([address, ...membersOf(configuration.configuration).map((member) => member.address)])];
+    const members = membersOf(configuration.configuration);
+    const scribes = () => [...new Set([address, ...addressesToSearch(members, this.#options)])];
     if (leaderLive && leader !== null) await this.#askLeader(leader.identity.address);
     const snapshot = await this.#choose(scribes, logStart.index);
     if (snapshot === undefined) {
@@ -125,7 +137,7 @@ export class StateRecovery {
       this.#options.probe();
       return null;
     }
-    if (snapshot !== null) await this.#restore(snapshot, address, scribes);
+    if (snapshot !== null) await this.#restore(snapshot, address, scribes());
     this.#cancel();
     return { configuration, snapshot };
   }
@@ -146,15 +158,15 @@ export class StateRecovery {
   }
 
   /** Picks the snapshot to restore. Returns null to replay the whole log, and undefined if neither is possible now. */
-  async #choose(scribes: readonly string[], logStart: Index): Promise<Snapshot | null | undefined> {
-    const { access, host, log, unusable } = this.#options;
+  async #choose(scribes: () => readonly string[], logStart: Index): Promise<Snapshot | null | undefined> {
+    const { host, log, unusable } = this.#options;
     const whole = logStart === 0 && this.#needs === 0 ? null : undefined;
     if (!host.canSnapshot && logStart === 0) return whole;
     if (!host.canSnapshot) {
       const why = 'the scribes have dropped the start of the log, and the state machine has no `restore` for snapshots';
       throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
     }
-    const listed = await listSnapshots(access, scribes, this.#ending.signal).catch((error: Error) => {
+    const listed = await this.#list(scribes).catch((error: Error) => {
       if (logStart > 0) log.warn({ error: error.message }, 'a snapshot could not be fetched from the scribes');
       return [];
     });
@@ -166,6 +178,27 @@ export class StateRecovery {
     if (whole === null) return null;
     unusable.clear();
     return fitting[0];
+  }
+
+  /**
+   * Lists the snapshots at the addresses that `scribes` returns. Begins again if a scribe is met at another address
+   * meanwhile, because the listing would otherwise wait for that scribe at its former address.
+   */
+  async #list(scribes: () => readonly string[]): Promise<readonly ListedSnapshot[]> {
+    for (;;) {
+      this.#ending.signal.throwIfAborted();
+      const asked = scribes();
+      const controller = new AbortController();
+      this.#listing = { controller, isOutdated: () => scribes().some((address) => !asked.includes(address)) };
+      try {
+        const listed = await listSnapshots(this.#options.access, asked, controller.signal);
+        if (!controller.signal.aborted) return listed;
+      } catch (error) {
+        if (!controller.signal.aborted) throw error;
+      } finally {
+        this.#listing = null;
+      }
+    }
   }
 
   #askLater(): void {

@@ -1,10 +1,13 @@
 /**
- * One attempt to take a snapshot of a state machine. The attempt stores the snapshot, records how the original state
- * behaves, and verifies that a state machine restored from the snapshot behaves the same. The caller (snapshots.ts)
- * lets the scribes drop old log entries only if the attempt succeeds.
+ * One attempt to take a snapshot of a state machine. The caller (snapshots.ts) lets the scribes drop old log entries
+ * only if the attempt succeeds. The attempt takes the snapshot from the first of these sources that works:
+ * 1. The frozen live state (frozen-snapshot.ts), if that state is known to be right.
+ * 2. A temporary copy of the state, which is rebuilt from the log. At most one copy exists at a time.
+ * 3. The live state, which serves clients. If that state cannot be frozen, it applies no entries meanwhile.
  *
- * The snapshot is normally taken from a temporary copy of the state, which is rebuilt from the log. If the rebuild
- * fails, the snapshot is taken from the live state, which serves clients. At most one copy exists at a time.
+ * Unless the state was frozen, the snapshot comes from a method `snapshot`, which may be a user's code. The attempt
+ * then records how the original state behaves, and verifies that a state machine restored from the snapshot behaves
+ * the same.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -15,6 +18,7 @@ import type { StateHash } from '../../machine/state-hash.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import { type Copies, CopyDiffers, emptyLog, NoCopy, notRestored, type Rebuilt } from './copies.ts';
 import { answersOf, type ExpectedBehaviour, FOLLOWING_BYTES, findFault, unlessItDies } from './expected-behaviour.ts';
+import type { FrozenSnapshot } from './frozen-snapshot.ts';
 import { describe } from './shadow.ts';
 import type { Captured } from './small-state.ts';
 import type { SnapshotStorage } from './storage.ts';
@@ -23,13 +27,14 @@ const POLL_MILLIS = 50;
 
 interface Stored {
   readonly snapshot: Snapshot;
-  /** The behaviour to verify the snapshot against; null if an already verified snapshot is reused. */
+  /** The behaviour to verify the snapshot against; null if the snapshot is verified already. */
   readonly expected: ExpectedBehaviour | null;
 }
 
 export class SnapshotAttempt {
   readonly #copies: Copies;
   readonly #storage: SnapshotStorage;
+  readonly #frozen: FrozenSnapshot;
   readonly #queries: readonly Uint8Array[];
   #cancelPoll: () => void = () => {};
 
@@ -37,7 +42,8 @@ export class SnapshotAttempt {
    * `queries` are extra queries with which to verify the snapshot. If another worker has requested the snapshot, they
    * are queries that clients have sent to that worker.
    */
-  constructor(copies: Copies, storage: SnapshotStorage, queries: readonly Uint8Array[]) {
+  constructor(copies: Copies, storage: SnapshotStorage, frozen: FrozenSnapshot, queries: readonly Uint8Array[]) {
+    this.#frozen = frozen;
     this.#copies = copies;
     this.#storage = storage;
     this.#queries = queries;
@@ -60,6 +66,8 @@ export class SnapshotAttempt {
 
   async #store(): Promise<Stored> {
     const { driver, options } = this.#copies.worker;
+    const confirmed = await this.#frozen.takeIfConfirmed();
+    if (confirmed !== null) return { snapshot: confirmed, expected: null };
     try {
       return await this.#copies.withRebuilt((rebuilt) => this.#storeCopy(rebuilt));
     } catch (error) {
@@ -72,11 +80,13 @@ export class SnapshotAttempt {
           'SNAPSHOT_REFUSED',
           `the state of this worker may be wrong: ${error.message}; request the snapshot from the leader`,
         );
-      options.log.warn(
+      options.readiness.logFailedWork(
+        'warn',
         { error: error.message },
         'the state cannot be rebuilt from the log; taking a snapshot of the live state instead',
       );
-      return await this.#storeLive();
+      const frozen = await this.#frozen.takeAnyway();
+      return frozen === null ? await this.#storeLive() : { snapshot: frozen, expected: null };
     }
   }
 

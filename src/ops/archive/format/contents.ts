@@ -1,7 +1,7 @@
 /**
- * Encodes and decodes the content of archive objects: segments, snapshot heads, snapshot parts and bundles. A data blob
- * needs no encoding. To avoid copying large byte arrays, the encoders return a list of arrays for the caller to
- * concatenate. envelope.ts then adds checksums or encryption. The decoders throw BAD_FRAME or BAD_BATCH.
+ * Encodes and decodes the content of archive objects: segments, snapshot heads, snapshot parts and bundles. Data blobs
+ * and chunks need no encoding. To avoid copying large byte arrays, the encoders return a list of arrays for the caller
+ * to concatenate. envelope.ts then adds checksums or encryption. The decoders throw BAD_FRAME or BAD_BATCH.
  */
 
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
@@ -11,20 +11,23 @@ import { checkAdjacent, decodeBatches } from '../../../wire/batch/batch.ts';
 import { badFrame } from '../../../wire/byte-reader.ts';
 import { bytes, custom, repeated, rest, struct, u32, u64 } from '../../../wire/codec.ts';
 import { DATA_BLOB_IDS, type DataBlobCatalog, MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
-import { idOfSnapshot, MAX_META_BYTES } from '../../../wire/objects.ts';
-import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
+import { chunksOf, idOfSnapshot, MAX_META_BYTES, ownBlobOf } from '../../../wire/objects.ts';
+import { type Chunk, MANIFEST, MAX_CHUNKS, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
 import type { SegmentName, SnapshotName } from './names.ts';
 
 /** The largest total size of the batches in one segment. */
 const MAX_SEGMENT_BYTES = 16 * MAX_BATCH_BYTES;
 /** A snapshot is split into objects called parts. Each part has this many blocks, and the last part may have fewer. */
 export const PART_BLOCKS = 32;
+/** A chunk is split into parts too, which are rarely more than one. */
+export const CHUNK_PART_BYTES = PART_BLOCKS * SNAPSHOT_BLOCK_BYTES;
 const MAX_DATA_BLOB_LIST_BYTES = 4 + 8 * MAX_DATA_BLOBS;
 
 /** The largest content of each kind of object. Writers and readers both enforce these limits. */
 export const MAX_CONTENT_BYTES = {
   segment: MAX_DATA_BLOB_LIST_BYTES + MAX_SEGMENT_BYTES,
-  snapshot: 4 + MAX_META_BYTES + 8 + MAX_DATA_BLOB_LIST_BYTES,
+  snapshot: 4 + MAX_META_BYTES + 8 + MAX_DATA_BLOB_LIST_BYTES + 8 * MAX_CHUNKS,
+  chunk: CHUNK_PART_BYTES,
   part: PART_BLOCKS * (4 + SNAPSHOT_BLOCK_BYTES),
   bundle: 4 + MAX_META_BYTES + MAX_BUNDLE_BYTES,
   dataBlob: MAX_DATA_BLOB_BYTES,
@@ -56,6 +59,16 @@ export interface SnapshotHead {
   readonly dataBlobs: SnapshotDataBlobs;
 }
 
+/** A chunk in the archive. `index` is that of the snapshot with which it was uploaded, and is part of its key. */
+export interface ArchivedChunk extends Chunk {
+  readonly index: number;
+}
+
+/** A snapshot's head as it is stored. `chunks` has the chunks of the manifest, in the same order. */
+export interface StoredHead extends SnapshotHead {
+  readonly chunks: readonly ArchivedChunk[];
+}
+
 /** Returns the first nonzero timestamp in `batches`, or 0 if there is none. A cluster's first entry has timestamp 0. */
 export const firstMillisOf = (batches: readonly Batch[]): number =>
   batches.find(({ timestampMillis }) => timestampMillis > 0)?.timestampMillis ?? 0;
@@ -74,7 +87,7 @@ export const nameOfSnapshot = (snapshot: Snapshot): SnapshotName => ({
   index: snapshot.id.index,
   millis: snapshot.timestampMillis,
   tag: idOfSnapshot(snapshot).slice(0, 16),
-  parts: Math.ceil(snapshot.blocks / PART_BLOCKS),
+  parts: Math.ceil(ownBlobOf(snapshot).blocks / PART_BLOCKS),
 });
 
 const META = bytes(u32, MAX_META_BYTES);
@@ -87,7 +100,16 @@ const SEGMENT = struct({ dataBlobs: DATA_BLOBS, batches: rest });
 const SNAPSHOT_HEAD = struct({
   snapshot: META.convert(MANIFEST.decode, MANIFEST.encode),
   dataBlobs: struct({ through: u64, live: DATA_BLOBS }),
-});
+  chunkIndexes: repeated(u64, MAX_CHUNKS),
+})
+  .refuse('a head that does not place each chunk', (it) => it.chunkIndexes.length !== chunksOf(it.snapshot).length)
+  .convert<StoredHead>(
+    ({ chunkIndexes, ...head }) => ({
+      ...head,
+      chunks: chunksOf(head.snapshot).map((chunk, position) => ({ ...chunk, index: chunkIndexes[position]! })),
+    }),
+    ({ chunks, ...head }) => ({ ...head, chunkIndexes: chunks.map(({ index }) => index) }),
+  );
 const PART = repeated(bytes(u32, SNAPSHOT_BLOCK_BYTES), PART_BLOCKS);
 const BUNDLE = struct({ meta: META, bytes: rest });
 
@@ -101,8 +123,8 @@ export function decodeSegment(content: Uint8Array): Segment {
   return { dataBlobs, batches: decodeBatches(batches) };
 }
 
-export const encodeSnapshotHead = (head: SnapshotHead): Uint8Array[] => [SNAPSHOT_HEAD.encode(head)];
-export const decodeSnapshotHead = (content: Uint8Array): SnapshotHead => SNAPSHOT_HEAD.decode(content);
+export const encodeSnapshotHead = (head: StoredHead): Uint8Array[] => [SNAPSHOT_HEAD.encode(head)];
+export const decodeSnapshotHead = (content: Uint8Array): StoredHead => SNAPSHOT_HEAD.decode(content);
 
 export const encodePart = (blocks: readonly Uint8Array[]): Uint8Array[] =>
   blocks.flatMap((block) => [u32.encode(block.length), block]);

@@ -7,7 +7,9 @@
 export const FOLDERS = {
   segments: 'log/',
   snapshots: 'snapshots/',
+  /** The parts of snapshots and of their chunks. Both keys begin with an index, so one listing finds the old ones. */
   parts: 'parts/',
+  parents: 'parents/',
   bundles: 'bundles/',
   /** Data blobs are stored under `packs/`. That name is part of the archive's format, and must not change. */
   dataBlobs: 'packs/',
@@ -30,7 +32,7 @@ export interface SnapshotName {
   readonly millis: number;
   /** The first 16 hex digits of the snapshot's id. They distinguish different snapshots that have the same index. */
   readonly tag: string;
-  /** The number of objects, called parts, that hold the snapshot's blocks. */
+  /** The number of objects, called parts, that hold the snapshot's blocks, or the blocks of its index. */
   readonly parts: number;
 }
 
@@ -88,11 +90,27 @@ export const beforePointersUntil = (
     : [FOLDERS.byTime, before(FOLDERS.byTime, reversed(until.millis))];
 
 export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
+
+/**
+ * Returns the key of one part of a chunk. `index` is that of the snapshot with which the chunk was uploaded. It lets
+ * retention tell the chunks of old snapshots from those of newer snapshots, without reading the newer snapshots.
+ */
+export const chunkKey = (
+  { index, digest }: { readonly index: number; readonly digest: string },
+  part: number,
+): string => `${FOLDERS.parts}${digits(index)}-${digest}-${digits(part)}`;
+
+/** Returns the key of the empty object which says that `child` shares chunks of the snapshot at `index`. */
+export const parentKey = (index: number, child: Pick<SnapshotName, 'index' | 'tag'>): string =>
+  `${FOLDERS.parents}${digits(index)}-${uploadOf(child)}`;
+
 export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
+/** Holds the writer lock and the workers' marks, which are no part of the history. */
+export const WORKERS_FOLDER = 'workers/';
 /** The word "claim" in this key is part of the archive's format, and must not be renamed. */
-export const WRITER_LOCK_KEY = 'workers/claim';
+export const WRITER_LOCK_KEY = `${WORKERS_FOLDER}claim`;
 /** Returns the key of the empty object that a worker writes to show the leader that both use the same store. */
-export const markKey = (incarnation: string): string => `workers/${incarnation}`;
+export const markKey = (incarnation: string): string => WORKERS_FOLDER + incarnation;
 
 export const dataBlobKey = (id: number): string => FOLDERS.dataBlobs + digits(id);
 
@@ -125,6 +143,16 @@ export function parsePointerKey(key: string): number | null {
 export function parsePartKey(key: string): { upload: string; index: number; part: number } | null {
   const found = /^parts\/(\d{16}-[0-9a-f]{16})-(\d{16})$/.exec(key);
   return found && { upload: found[1]!, index: Number.parseInt(found[1]!, 10), part: Number(found[2]) };
+}
+
+export function parseChunkKey(key: string): { index: number; digest: string } | null {
+  const found = /^parts\/(\d{16})-([0-9a-f]{64})-\d{16}$/.exec(key);
+  return found && { index: Number(found[1]), digest: found[2]! };
+}
+
+export function parseParentKey(key: string): { index: number; child: Pick<SnapshotName, 'index' | 'tag'> } | null {
+  const found = /^parents\/(\d{16})-(\d{16})-([0-9a-f]{16})$/.exec(key);
+  return found && { index: Number(found[1]), child: { index: Number(found[2]), tag: found[3]! } };
 }
 
 export const parseBundleKey = (key: string): string | null => /^bundles\/([0-9a-f]{32})$/.exec(key)?.[1] ?? null;

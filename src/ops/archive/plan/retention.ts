@@ -2,20 +2,26 @@
  * Decides which objects retention deletes from an archive. prune.ts does the deleting.
  *
  * The decision depends on one snapshot, called the base: the newest snapshot from before the period that must stay
- * restorable. Retention deletes only what the base makes unnecessary: older snapshots, the log up to the base, and the
- * data blobs that were dead at the base. Bundles are never deleted, because a later deploy may return to any of them.
+ * restorable. Retention deletes only what the base makes unnecessary: older snapshots, the chunks that only those
+ * name, the log up to the base, and the data blobs that were dead at the base. Bundles are never deleted, because a
+ * later deploy may return to any of them.
  */
 import { deadBy } from '../../../wire/data-blob.ts';
+import type { Chunk } from '../../../wire/snapshot.ts';
 import type { SnapshotDataBlobs } from '../format/contents.ts';
 import {
   beforePointersUntil,
   FOLDERS,
+  parseChunkKey,
   parseDataBlobKey,
+  parseParentKey,
   parsePartKey,
   parsePointerKey,
   parseSegmentKey,
   parseSnapshotKey,
   type SnapshotName,
+  snapshotKey,
+  uploadOf,
 } from '../format/names.ts';
 import { type List, type StoredObject, UNFINISHED } from '../store/store.ts';
 
@@ -30,6 +36,7 @@ const ABANDONED_MILLIS = DAY_MILLIS;
 export interface Base {
   readonly name: SnapshotName;
   readonly dataBlobs: SnapshotDataBlobs;
+  readonly chunks: readonly Chunk[];
 }
 
 /** The maximum number of keys that are held in memory and deleted in one step. */
@@ -45,7 +52,7 @@ const STEP_KEYS = 1000;
  */
 export async function* replacedBy(
   list: List,
-  { name, dataBlobs }: Base,
+  { name, dataBlobs, chunks }: Base,
   nowMillis: number,
 ): AsyncGenerator<string[], void> {
   const { index, millis } = name;
@@ -63,6 +70,28 @@ export async function* replacedBy(
   }
   const byIndex = (found: number | null | undefined, otherwise: Verdict): Verdict | null =>
     found == null ? null : found < index ? 'delete' : otherwise;
+  async function* oldChunks(): AsyncGenerator<string[], void> {
+    // A snapshot shares chunks only with its parent. So if all later snapshots descend from the base, they need no
+    // older chunk that the base does not name. But two leaders may have given one parent two children. The chunks then
+    // wait until the base has passed both children.
+    let isBypassed = false;
+    yield* steps(list(FOLDERS.parents), (key) => {
+      const found = parseParentKey(key);
+      if (found === null) return null;
+      if (found.index >= index) return 'end';
+      isBypassed ||= found.child.index >= index && uploadOf(found.child) !== uploadOf(name);
+      return found.child.index < index ? 'delete' : 'keep';
+    });
+    // A concurrent run with a newer base may have deleted the evidence of a bypass. But it deletes this base first.
+    if (!isBypassed && (await isListed(list, name))) {
+      const named = new Set(chunks.map(({ digest }) => digest));
+      yield* steps(list(FOLDERS.parts), (key) => {
+        const chunk = parseChunkKey(key);
+        if (chunk === null) return (parsePartKey(key)?.index ?? 0) >= index ? 'end' : null;
+        return chunk.index >= index ? 'end' : named.has(chunk.digest) ? 'keep' : 'delete';
+      });
+    }
+  }
 
   // Delete the pointers (empty objects that refer to a snapshot) first. A pointer without its snapshot would look as if
   // the snapshot had been lost.
@@ -78,7 +107,14 @@ export async function* replacedBy(
     keepsFirstSegment ||= segment.firstIndex === 1;
     return ++keptSegments < STEP_KEYS ? 'keep' : 'end';
   });
-  yield* steps(list(FOLDERS.parts), (key) => byIndex(parsePartKey(key)?.index, 'end'));
+  let hasOldChunks = false;
+  yield* steps(list(FOLDERS.parts), (key) => {
+    const chunk = parseChunkKey(key);
+    if (chunk === null) return byIndex(parsePartKey(key)?.index, 'end');
+    hasOldChunks ||= chunk.index < index;
+    return chunk.index < index ? 'keep' : 'end';
+  });
+  if (hasOldChunks) yield* oldChunks();
   // A segment that holds entry 1 and ends after the base is kept. A restore may start from it, and then needs even the
   // data blobs that were dead at the base.
   if (keepsFirstSegment) return;
@@ -88,6 +124,12 @@ export async function* replacedBy(
     if (id === null) return null;
     return id > dataBlobs.through ? 'end' : isDead(id) ? 'delete' : 'keep';
   });
+}
+
+async function isListed(list: List, name: SnapshotName): Promise<boolean> {
+  for await (const { key } of list(FOLDERS.snapshots, FOLDERS.snapshots + uploadOf(name)))
+    if (key >= snapshotKey(name)) return key === snapshotKey(name);
+  return false;
 }
 
 /**

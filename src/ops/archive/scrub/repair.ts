@@ -12,7 +12,7 @@ import type { StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { sizeOf } from '../../../wire/blob.ts';
 import { MAX_LATER_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import type { Archive } from '../archive.ts';
-import { MAX_CONTENT_BYTES, nameOfSnapshot, type SnapshotDataBlobs } from '../format/contents.ts';
+import { type ArchivedChunk, MAX_CONTENT_BYTES, nameOfSnapshot, type SnapshotDataBlobs } from '../format/contents.ts';
 import { type SegmentName, type SnapshotName, snapshotKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import type { Hole } from '../plan/spans.ts';
@@ -59,6 +59,11 @@ export class ArchiveRepair {
     await this.#archive.putBundle(hash, bundle, this.#signal);
   }
 
+  /** Rewrites a chunk. The scribes have it for as long as any of their snapshots names it. */
+  chunk(chunk: ArchivedChunk): Promise<void> {
+    return this.#archive.putChunk(chunk, this.#scribes.chunk(chunk, this.#signal), this.#signal);
+  }
+
   async snapshot(name: SnapshotName): Promise<void> {
     const held = await this.#scribes.snapshots();
     const snapshot = held.find((stored) => snapshotKey(nameOfSnapshot(stored)) === snapshotKey(name));
@@ -66,7 +71,7 @@ export class ArchiveRepair {
     const dataBlobs = await this.#dataBlobsAt(name.index);
     await this.#archive.putSnapshot(
       { snapshot, dataBlobs },
-      this.#scribes.blocks(snapshot, this.#signal),
+      (chunks) => this.#scribes.blocks(snapshot, chunks, this.#signal),
       this.#signal,
     );
   }

@@ -14,9 +14,17 @@ import { sizeOf } from '../../../wire/blob.ts';
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
-import type { SnapshotHead } from '../format/contents.ts';
+import type { ArchivedChunk, StoredHead } from '../format/contents.ts';
 import { damaged } from '../format/envelope.ts';
-import { bundleKey, dataBlobKey, keyOf, type SegmentName, type SnapshotName, startKey } from '../format/names.ts';
+import {
+  bundleKey,
+  chunkKey,
+  dataBlobKey,
+  keyOf,
+  type SegmentName,
+  type SnapshotName,
+  startKey,
+} from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { coverAfter, type Generation, type Hole } from '../plan/spans.ts';
@@ -122,8 +130,8 @@ export class Scrubber {
   }
 
   /**
-   * Examines the snapshots and segments, and the data blobs and bundles that they need. Yields the time of each
-   * segment's last entry, as a measure of progress.
+   * Examines the snapshots and segments, and the chunks, data blobs and bundles that they need. Yields the time of
+   * each segment's last entry, as a measure of progress.
    *
    * @param first The snapshot at which to start, or null to start at the beginning of the archive.
    * @param until A log index. The pass stops at the first snapshot at or after this index.
@@ -136,6 +144,8 @@ export class Scrubber {
     const { archive, signal, archivedIndex, liveDataBlobs } = this.#parts;
     const dataBlobs = new Set<number>();
     const bundles = new Set<string>();
+    /** The keys of the previous snapshot's chunks, which need no second reading if they were intact. */
+    let chunks = new Set<string>();
     const examineNeeded = async (
       at: Index,
       ids: readonly number[],
@@ -160,6 +170,9 @@ export class Scrubber {
         const head = name === next || name.index >= end ? null : await this.#snapshot(name, effort);
         if (head === null) continue;
         this.#noteSnapshot(head.snapshot);
+        for (const chunk of head.chunks)
+          if (!chunks.has(chunkKey(chunk, 0))) await this.#chunk(chunk, effort, name.index);
+        chunks = new Set(head.chunks.map((chunk) => chunkKey(chunk, 0)).filter((key) => !this.faults.has(key)));
         await examineNeeded(name.index, head.dataBlobs.live, [head.snapshot.code]);
         if (name === start) isDead = deadBy(head.dataBlobs);
       }
@@ -306,14 +319,23 @@ export class Scrubber {
     return item.neededAt < ((await firstOf(lister.snapshots()))?.index ?? 0);
   }
 
-  #snapshot(name: SnapshotName, effort: Effort): Promise<SnapshotHead | null> {
-    const read = async ({ spend }: Effort): Promise<SnapshotHead> => {
+  #snapshot(name: SnapshotName, effort: Effort): Promise<StoredHead | null> {
+    const read = async ({ spend }: Effort): Promise<StoredHead> => {
       const head = await this.#parts.archive.getSnapshot(name, this.#parts.signal);
-      for await (const block of head.blocks()) await spend(block.length);
+      for await (const block of head.ownBlocks()) await spend(block.length);
       return head;
     };
     const repair = () => this.#repair.snapshot(name);
     return this.examine({ kind: 'snapshot', key: keyOf(name), neededAt: name.index, read, repair }, effort);
+  }
+
+  /** Examines a chunk that the snapshot at `neededAt` names. */
+  async #chunk(chunk: ArchivedChunk, effort: Effort, neededAt: Index): Promise<void> {
+    const read = async ({ spend }: Effort): Promise<void> => {
+      for await (const block of this.#parts.archive.chunkBlocks(chunk, this.#parts.signal)) await spend(block.length);
+    };
+    const repair = () => this.#repair.chunk(chunk);
+    await this.examine({ kind: 'snapshot', key: chunkKey(chunk, 0), neededAt, read, repair }, effort);
   }
 
   /** Examines a segment. Resolves with null if no good copy exists, or if other segments have replaced it. */

@@ -81,8 +81,9 @@ class Archiver implements BuiltInService {
 
   constructor(worker: BuiltInContext, own: OwnArchive) {
     this.#worker = worker;
-    this.#own = own;
-    this.#accessCheck = new ArchiveAccessCheck(worker, own, (setting) => this.#open(setting));
+    // Only shard 0 takes an archive from a worker's options. The other shards follow its setting.
+    this.#own = worker.shard === 0 ? own : { ...own, wanted: null };
+    this.#accessCheck = new ArchiveAccessCheck(worker, this.#own, (setting) => this.#open(setting));
   }
 
   checkAlarms(): void {
@@ -231,12 +232,12 @@ class Archiver implements BuiltInService {
 
   /** Returns the shared `Archive`. Throws CHANGE_REFUSED if the cluster no longer uses the store in `setting`. */
   #open(setting: ArchiveSetting): Archive {
-    const { clusterId, configuration, signal } = this.#worker;
+    const { configuration, signal } = this.#worker;
     signal.throwIfAborted();
     if (!keepsStore(configuration(), setting))
       throw new ScriptoriumError('CHANGE_REFUSED', 'the cluster now uses a different archive');
     this.#closeIfStale();
-    this.#opened ??= { setting, archive: openArchive(setting, clusterId, this.#own) };
+    this.#opened ??= { setting, archive: openArchive(setting, this.#worker, this.#own) };
     return this.#opened.archive;
   }
 

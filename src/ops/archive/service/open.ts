@@ -98,7 +98,7 @@ const forbid: Guard = () =>
  */
 export function openArchive(
   setting: ArchiveSetting,
-  clusterId: string,
+  { clusterId, shard }: { readonly clusterId: string; readonly shard: number },
   ownArchive: OwnArchive,
   guard?: Guard,
 ): Archive {
@@ -109,6 +109,7 @@ export function openArchive(
       clusterId,
       state === 'fits' ? ownArchive.key : null,
       ownArchive.isReadOnly ? forbid : guard,
+      shard,
     );
   const message = `the archive is encrypted with the key ${setting.keyId}; give it to this worker with --archive-key`;
   throw new ScriptoriumError('WRONG_KEY', message);

@@ -21,7 +21,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { Archive, Guard } from '../archive.ts';
+import type { Archive, Guard, ReadSnapshotBlobs } from '../archive.ts';
 import { firstMillisOf } from '../format/contents.ts';
 import { segmentKey, snapshotKey } from '../format/names.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
@@ -210,7 +210,7 @@ export class Uploader {
   /** Finds the end of the archive and takes the writer lock. Returns a new run, and the entry after which it starts. */
   async #open(signal: AbortSignal): Promise<[Run, EntryId]> {
     const worker = this.#worker;
-    const open = (guard?: Guard): Archive => openArchive(this.setting, worker.clusterId, this.#own, guard);
+    const open = (guard?: Guard): Archive => openArchive(this.setting, worker, this.#own, guard);
     this.#writerLock ??= new WriterLock(worker, this.#scribes, open(), this.#stopping.signal);
     const writerLock = this.#writerLock;
     this.#archive ??= open((key) => writerLock.beforeWrite(key));
@@ -440,7 +440,8 @@ export class Uploader {
     const demanded = dataBlobs.live.filter((id) => mayLack?.has(id) !== true);
     await this.#maintenance?.demandDataBlobs(demanded, snapshot.id.index);
     await this.#maintenance?.examineCode(snapshot);
-    const name = await archive.putSnapshot({ snapshot, dataBlobs }, this.#scribes.blocks(snapshot, signal), signal);
+    const read: ReadSnapshotBlobs = (chunks) => this.#scribes.blocks(snapshot, chunks, signal);
+    const name = await archive.putSnapshot({ snapshot, dataBlobs }, read, signal);
     canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;
     this.#snapshotParts = name.parts;

@@ -6,6 +6,7 @@
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { isUnsupported } from '../../../storage/file-errors.ts';
+import { syncFile } from '../../../storage/sync-file.ts';
 
 const MIN_DIRECT_BYTES = 256 * 1024;
 const ALIGNMENT = 4096;
@@ -62,5 +63,5 @@ async function writeDirect(path: string, bytes: Uint8Array, chunk: Uint8Array, s
     offset += (await file.write(chunk, 0, padded, offset)).bytesWritten;
   }
   await file.truncate(bytes.length);
-  await file.sync();
+  await syncFile(file);
 }

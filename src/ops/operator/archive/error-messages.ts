@@ -1,12 +1,13 @@
 /** Builds the messages that tell an operator why a moment cannot be restored from an archive, and which moment can. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Archive } from '../../archive/archive.ts';
 import type { NoPlan, Until } from '../../archive/plan/restore.ts';
 import type { Hole, Point, Span } from '../../archive/plan/spans.ts';
 
 const LAST_DATE_MILLIS = 8.64e15;
 
-const describeTime = (millis: number): string => new Date(Math.min(millis, LAST_DATE_MILLIS)).toISOString();
+export const describeTime = (millis: number): string => new Date(Math.min(millis, LAST_DATE_MILLIS)).toISOString();
 
 export const describePoint = ({ index, millis }: Point): string => `entry ${index} of ${describeTime(millis)}`;
 
@@ -31,16 +32,19 @@ const describeUntil = (until: Until): string =>
  * are the errors of the damaged or missing objects that the restore had to leave out.
  */
 export function notRestorable(
-  url: string,
+  { url, shard }: Pick<Archive, 'url' | 'shard'>,
   until: Until,
   why: NoPlan,
   faults: readonly ScriptoriumError[],
 ): ScriptoriumError {
+  // An index in `--until` is one of shard 0, so only a time can name a moment of another shard.
+  const flagsFor = ({ index, millis }: Point): string =>
+    shard === 0 ? `--from ${url} --until ${index}` : `--until ${describeTime(millis)}`;
   const offer = (which: string, point: Point | null): string =>
     point === null || point.index === 0
       ? NOTHING_BEFORE
       : `the ${which} moment that can be restored is ${describePoint(point)}: ` +
-        `run the same command with \`--from ${url} --until ${point.index}\``;
+        `run the same command with \`${flagsFor(point)}\``;
   const reasons = faults.map(({ message }) => message);
   if (why.kind === 'empty' && faults.length === 0) reasons.push(`${url} is empty`);
   if (why.kind === 'hole' && faults.length === 0) reasons.push(describeHole(why.hole));

@@ -10,10 +10,11 @@ import type { ArchiveSetting, Configuration } from '../../../core/types.ts';
 import { readBlob } from '../../../net/rpc/blobs.ts';
 import type { FoundDataBlob } from '../../../net/rpc/data-blobs.ts';
 import { answersForAbsence, readBundles, storageOf } from '../../../net/rpc/objects.ts';
-import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
+import { listSnapshots, readSnapshotBlobs } from '../../../net/rpc/snapshots.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES } from '../../../node/machine/programs/stored-bundle.ts';
 import { sizeOf } from '../../../wire/blob.ts';
-import type { Snapshot } from '../../../wire/snapshot.ts';
+import { ownBlobOf, totalsOf } from '../../../wire/objects.ts';
+import type { Chunk, Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive, ArchivedSnapshot } from '../../archive/archive.ts';
 import { readKeyFile } from '../../archive/key-file.ts';
 import { hasBundle } from '../../archive/reading.ts';
@@ -58,11 +59,21 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
   const { keyFile, progress = () => {} } = options;
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
   const configuration = await configurationOf(contacts);
-  const { archive: setting } = configuration;
+  const { archive: setting, machines } = configuration;
+  if (machines !== undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'an export holds only one shard, but this cluster has named machines; to back up all shards, use ' +
+        '`scriptorium archive set`; to export one shard as a cluster of its own, give --shard',
+    );
   const scribes = membersOf(configuration).map(({ address }) => address);
   const minAnswers = answersForAbsence(configuration);
   const target = openOwnArchive(url, contacts.clusterId, key);
-  const archive = setting && openOwnArchive(setting.url, contacts.clusterId, setting.keyId === undefined ? null : key);
+  const archive =
+    setting &&
+    openOwnArchive(setting.url, contacts.clusterId, setting.keyId === undefined ? null : key).forShard(
+      contacts.shard ?? 0,
+    );
   try {
     await assertUnused(checkStoreUrl(url), target, setting);
     const exported = await withHeldDataBlobs(contacts, storageOf(configuration), async (dataBlobsAt) => {
@@ -76,16 +87,17 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
         progress('writing the data blobs of named logs', ++done / dataBlobs.size);
       }
       await putBundle(target, snapshot, contacts, scribes, minAnswers);
-      async function* blocks(): AsyncGenerator<Uint8Array, void> {
+      async function* blocks(chunks: readonly Chunk[]): AsyncGenerator<Uint8Array, void> {
+        const total = chunks.reduce((sum, chunk) => sum + totalsOf(chunk).blocks, ownBlobOf(snapshot).blocks);
         let read = 0;
-        for await (const block of readSnapshot(contacts, scribes, snapshot)) {
+        for await (const block of readSnapshotBlobs(contacts, scribes, snapshot, chunks)) {
           yield block;
-          progress('writing the snapshot', ++read / snapshot.blocks);
+          progress('writing the snapshot', ++read / total);
         }
       }
       await target.putSnapshot(
         { snapshot, dataBlobs: { through: snapshot.id.index, live: [...dataBlobs.keys()] } },
-        blocks(),
+        blocks,
       );
       return { ...snapshot, dataBlobBytes };
     });

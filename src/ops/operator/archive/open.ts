@@ -22,6 +22,8 @@ export interface ArchivePlace {
   readonly keyFile?: string | undefined;
   /** The id of the cluster whose archive is wanted, if known. */
   readonly clusterId?: string | undefined;
+  /** The shard whose history is wanted. Default: shard 0. */
+  readonly shard?: number | undefined;
 }
 
 /**
@@ -30,7 +32,7 @@ export interface ArchivePlace {
  * - WRONG_CLUSTER if the URL holds only other clusters' archives;
  * - STORE_FAILED if the store cannot be read.
  */
-export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Promise<Archive> {
+export async function openArchive({ url, keyFile, clusterId, shard = 0 }: ArchivePlace): Promise<Archive> {
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
   const whole = checkStoreUrl(url);
   const [, parent, named] = /^(.+)\/([0-9a-f]{32})$/.exec(whole) ?? [];
@@ -38,11 +40,11 @@ export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Pr
   try {
     const found = await clustersIn(store);
     if (found.length > 0 || parent === undefined || named === undefined)
-      return new Archive(store, await choose(store, found, clusterId), key);
+      return new Archive(store, await choose(store, found, clusterId), key).forShard(shard);
     store.close();
     if ((clusterId ?? named) !== named)
       throw new ScriptoriumError('WRONG_CLUSTER', `${whole} is not the archive of cluster ${clusterId}`);
-    return new Archive(withRetries(openStore(parent)), named, key);
+    return new Archive(withRetries(openStore(parent)), named, key).forShard(shard);
   } catch (error) {
     store.close();
     throw error;

@@ -6,6 +6,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { membersOf } from '../../../core/quorum.ts';
+import { shardsOf } from '../../../core/shards.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import { HistoryOnScribes } from '../../../node/worker/stored-history.ts';
 import type { Archive } from '../../archive/archive.ts';
@@ -15,7 +16,7 @@ import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
 
 /**
- * Resolves with one message for each repaired object, which says what was wrong. Rejects with CHANGE_REFUSED if the
+ * Repairs shard 0, and then each shard of the named machines. Resolves with one message for each repaired object, which says what was wrong. Rejects with CHANGE_REFUSED if the
  * cluster does not write to this archive. May also reject with NO_LEADER or STORE_FAILED. Repairs that were made before
  * an error are kept.
  */
@@ -61,8 +62,18 @@ export async function repairArchive(
       start ??= millis;
       progress?.('repairing the archive', Math.min(1, (millis - start) / Math.max(1, now - start)));
     }
-    return repaired;
   } finally {
     ending.abort();
   }
+  for (const { shard, label } of shardsOf(configuration)) {
+    const ofShard = await repairArchive(archive.forShard(shard), { ...contacts, shard }, progress).catch(
+      (cause: unknown) => {
+        if (!(cause instanceof ScriptoriumError)) throw cause;
+        const message = `shard ${label}: ${cause.message}; the shards before it have been repaired`;
+        throw new ScriptoriumError(cause.code, message, { cause, outcome: cause.outcome });
+      },
+    );
+    repaired.push(...ofShard);
+  }
+  return repaired;
 }

@@ -8,6 +8,9 @@
  * If the scribes are on several hosts, the first host makes all decisions and records them in the cluster file. The
  * other hosts restore with that file, and so produce an identical log.
  *
+ * Shard 0 is restored first. Its configuration then lists the named machines, and each of their shards is restored to
+ * the same time. The shards were archived independently, so the result is no atomic cut across shards.
+ *
  * Data blobs normally go to the new scribes. In a "cold restore", they go to the new cluster's own archive instead.
  * This happens if they are too large for the disks and the new cluster has tiering on.
  *
@@ -20,9 +23,11 @@
 import { stat } from 'node:fs/promises';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatBytes } from '../../../base/format.ts';
+import { machineFieldsOf, type Shard, shardsOf } from '../../../core/shards.ts';
 import {
   type ArchiveSetting,
   type Batch,
+  type Configuration,
   type EntryId,
   type Index,
   lastIndex,
@@ -49,8 +54,10 @@ import {
   type RestoredFrom,
 } from '../files/cluster-file.ts';
 import { indexJump, jumpBatches, MIN_JUMP } from '../offline/index-jump.ts';
+import { blaming, shardsLeftOut } from '../offline/left-out-shards.ts';
 import { NewScribes, type ScribeLocation } from '../offline/new-scribes.ts';
-import { Route } from './route.ts';
+import { describePoint, describeTime } from './error-messages.ts';
+import { lastListed, Route } from './route.ts';
 
 export interface RestoreOptions {
   /** The moment to restore. Default: the end of the archive. Ignored if the cluster file already records a restore. */
@@ -59,6 +66,8 @@ export interface RestoreOptions {
   readonly hold?: boolean | undefined;
   /** If true, continues when data blobs are damaged or missing. Reads of their records may fail in the new cluster. */
   readonly withoutLostDataBlobs?: boolean | undefined;
+  /** Shards or machines, by name, that begin empty instead of being restored. Used only on the first host. */
+  readonly withoutShards?: readonly string[] | undefined;
   readonly format?: FormatOptions;
   /**
    * The new cluster's own archive, which receives the data blobs in a cold restore. Used only on the first host.
@@ -86,6 +95,14 @@ export interface Restored {
   readonly lostDataBlobs: readonly number[];
   /** Messages about damaged or missing objects that did not prevent the restore. */
   readonly warnings: readonly string[];
+  /** The shards of the named machines, if there are any. The other fields describe shard 0, except for `warnings`. */
+  readonly shards?: readonly RestoredShard[];
+}
+
+/** A shard of a named machine. `cluster.restored` is this shard's record. `reached.index` is 0 if it begins empty. */
+export interface RestoredShard extends Restored {
+  readonly shard: number;
+  readonly label: string;
 }
 
 /**
@@ -102,26 +119,172 @@ export async function restoreFromArchive(
   locations: readonly ScribeLocation[],
   options: RestoreOptions = {},
 ): Promise<Restored> {
-  const { format = {}, signal } = options;
-  const route = await Route.to(archive, cluster.restored?.id ?? options.until, signal);
+  const restore = new ClusterRestore({ archive, cluster, locations, options });
+  await restore.findFirstRoute();
   for (;;) {
-    const { snapshot } = route.plan();
-    const outcome = await NewScribes.make(cluster, locations, format, (scribes) =>
-      new RestoreAttempt({ archive, route, cluster, locations, scribes, options }).run(snapshot),
+    const outcome = await NewScribes.make(cluster, locations, options.format ?? {}, (scribes) =>
+      restore.fill(scribes),
     ).catch((error: unknown) => (error instanceof UnreadableStart ? error : Promise.reject(error)));
     if (!(outcome instanceof UnreadableStart)) return outcome;
-    await route.avoidStart(snapshot!, outcome.fault);
+    await outcome.route.avoidStart(outcome.start, outcome.fault);
   }
 }
 
 /** Thrown if the starting snapshot or one of its data blobs cannot be read. An older snapshot may still work. */
 class UnreadableStart extends Error {
+  readonly route: Route;
+  readonly start: SnapshotName;
   readonly fault: ScriptoriumError;
 
-  constructor(fault: ScriptoriumError) {
+  constructor(route: Route, start: SnapshotName, fault: ScriptoriumError) {
     super(fault.message);
+    this.route = route;
+    this.start = start;
     this.fault = fault;
   }
+}
+
+/** Restores all shards. It keeps their routes from one attempt to the next. */
+class ClusterRestore {
+  readonly #parts: Omit<Parts, 'route' | 'scribes'>;
+  /** The route of each shard. Null for a shard that begins empty. */
+  readonly #routes = new Map<number, Route | null>();
+  /** The shards whose archive ends before the moment. */
+  readonly #ended = new Set<number>();
+
+  constructor(parts: Omit<Parts, 'route' | 'scribes'>) {
+    this.#parts = parts;
+  }
+
+  /**
+   * A quiet shard writes nothing, so its archive ends before the moment, and that end is its state at the moment. Shard
+   * 0 is often such a shard. A cluster without named machines is still refused a moment beyond its archive.
+   */
+  async findFirstRoute(): Promise<void> {
+    const { archive, cluster, options } = this.#parts;
+    const exact = await Route.to(archive, cluster.restored?.id ?? options.until, options.signal);
+    const toEnd = 'millis' in exact.until ? exact.orToEnd() : exact;
+    const listed = toEnd === exact ? undefined : await orFault(toEnd.configuration());
+    const route = !isScriptoriumError(listed) && listed?.machines !== undefined ? toEnd : exact;
+    route.plan();
+    if (route !== exact) this.#ended.add(0);
+    this.#routes.set(0, route);
+  }
+
+  async fill(scribes: NewScribes): Promise<Restored> {
+    const { cluster, options } = this.#parts;
+    const attempt = new RestoreAttempt({ ...this.#parts, route: this.#routes.get(0)!, scribes });
+    const first = await attempt.run();
+    const listed = shardsOf(attempt.configuration);
+    const leftOut = shardsLeftOut(attempt.configuration, options.withoutShards);
+    const warnings = [...first.warnings, ...(await this.#unlistedShards(attempt.configuration))];
+    if (listed.length === 0) return { ...first, warnings };
+    const until = options.until && { millis: 'millis' in options.until ? options.until.millis : first.reached.millis };
+    // Find all routes first, so that a missing shard is reported before hours of copying.
+    for (const shard of listed)
+      if (!this.#routes.has(shard.shard))
+        this.#routes.set(
+          shard.shard,
+          leftOut.has(shard.shard) ? null : await this.#routeOf(shard, until).catch(blaming(shard)),
+        );
+    if (this.#ended.has(0) && listed.every(({ shard }) => this.#ended.has(shard) || this.#routes.get(shard) === null))
+      throw this.#tooLate(until!.millis);
+    const shards: RestoredShard[] = [];
+    for (const shard of listed) {
+      const restored = await scribes
+        .inShard(shard.shard, (own) => this.#fillShard(shard, own, first.cluster.restored!))
+        .catch(blaming(shard));
+      shards.push({ ...restored, shard: shard.shard, label: shard.label });
+      warnings.push(...restored.warnings.map((warning) => `shard ${shard.label}: ${warning}`));
+    }
+    for (const { shard, label, reached } of [{ ...first, shard: 0, label: '0' }, ...shards])
+      if (this.#ended.has(shard))
+        warnings.push(
+          `the archive of shard ${label} ends before the chosen moment, with ${describePoint(reached)}; ` +
+            'either the shard wrote nothing after that, or its later entries were never archived',
+        );
+    const records = Object.fromEntries(shards.map((shard) => [shard.shard, shard.cluster.restored!]));
+    return {
+      ...first,
+      cluster: { ...cluster, restored: { ...first.cluster.restored!, shards: records } },
+      warnings,
+      shards,
+    };
+  }
+
+  /** Returns null if the shard begins empty. Rejects if the shard's history does not lead to the moment. */
+  async #routeOf({ shard }: Shard, until: Until | undefined): Promise<Route | null> {
+    const { archive, cluster, options } = this.#parts;
+    const recorded = cluster.restored?.shards?.[shard]?.id;
+    if (cluster.restored !== undefined && recorded === undefined)
+      throw new ScriptoriumError(
+        'WRONG_CLUSTER',
+        'the cluster file does not say where the first host has restored it to',
+      );
+    if (recorded?.index === 0) return null;
+    const exact = await Route.to(archive.forShard(shard), recorded ?? until, options.signal);
+    if (recorded !== undefined) return exact;
+    // The machine existed at the moment, but this shard got its first leader only later.
+    if (exact.obstacle?.kind === 'tooEarly' && exact.generation.segments[0]?.firstIndex === 1) return null;
+    const route = exact.orToEnd();
+    route.plan();
+    if (route !== exact) this.#ended.add(shard);
+    return route;
+  }
+
+  async #fillShard({ shard, label }: Shard, scribes: NewScribes, first: RestoredFrom): Promise<Restored> {
+    const { archive, locations, options } = this.#parts;
+    const { restored: given, ...blank } = this.#parts.cluster;
+    const recorded = given?.shards?.[shard];
+    const route = this.#routes.get(shard);
+    const followedIndex = first.id.index + 1;
+    if (route == null)
+      return await beginEmpty(scribes, { ...blank, restored: recorded ?? emptyRecordBeside(first) }, followedIndex);
+    const own = options.own && { ...options.own, archive: options.own.archive.forShard(shard) };
+    const progress = (step: string, share: number): void => options.progress?.(`${label}: ${step}`, share);
+    return await new RestoreAttempt({
+      archive: archive.forShard(shard),
+      route,
+      cluster: { ...blank, ...(recorded && { restored: recorded }) },
+      locations,
+      scribes,
+      options: { ...options, own, progress },
+      followedIndex,
+    }).run();
+  }
+
+  #tooLate(millis: number): ScriptoriumError {
+    const why = `${describeTime(millis)} cannot be restored: the archives of all shards end before it`;
+    return new ScriptoriumError('BAD_OPTION', `${why}; to restore all that is archived, leave out --until`);
+  }
+
+  /** Warns if a machine was archived, but the entry of shard 0 that creates the machine was not. */
+  async #unlistedShards({ nextShard = 1 }: Configuration): Promise<string[]> {
+    const { archive, cluster, options } = this.#parts;
+    if (cluster.restored !== undefined || (options.until !== undefined && !this.#ended.has(0))) return [];
+    const next = archive.forShard(nextShard);
+    if (lastListed(await next.lister(options.signal).generationAt()) === 0) return [];
+    return [`${next.url} belongs to a machine that the archive of shard 0 does not list yet, so it is not restored`];
+  }
+}
+
+/** Returns the record of a shard that begins empty. Its old indexes are unknown, so it jumps further than shard 0. */
+const emptyRecordBeside = ({ clusterId, holds, archive, firstIndex }: RestoredFrom): RestoredFrom => ({
+  clusterId,
+  id: ORIGIN,
+  ...(holds && { holds }),
+  ...(archive && { archive }),
+  firstIndex: firstIndex + indexJump(0, 0),
+});
+
+async function beginEmpty(
+  scribes: NewScribes,
+  cluster: ClusterFile & { restored: RestoredFrom },
+  followedIndex: Index,
+): Promise<Restored> {
+  scribes.enterTerm(firstEntry(cluster).term);
+  await scribes.append(openingEntries(cluster, 0, { followedIndex }));
+  return { cluster, reached: { index: 0, millis: 0 }, snapshotIndex: 0, codes: [], lostDataBlobs: [], warnings: [] };
 }
 
 interface Parts {
@@ -131,6 +294,8 @@ interface Parts {
   readonly locations: readonly ScribeLocation[];
   readonly scribes: NewScribes;
   readonly options: RestoreOptions;
+  /** For a shard other than 0: the entry with the new configuration of shard 0. The shard must follow no older entry. */
+  readonly followedIndex?: Index;
 }
 
 /**
@@ -254,8 +419,10 @@ async function spaceOfEach(locations: readonly ScribeLocation[]): Promise<number
   return Math.floor(Math.min(...disks.map(({ device, free }) => (free ?? Number.POSITIVE_INFINITY) / sharing(device))));
 }
 
-/** One attempt to copy the history into the new scribes, starting from one snapshot or from entry 1. */
+/** One attempt to copy a shard's history into the new scribes, starting from one snapshot or from entry 1. */
 class RestoreAttempt {
+  /** The newest configuration of the old cluster that has been copied. */
+  configuration: Configuration = { scribes: [] };
   readonly #parts: Parts;
   readonly #dataBlobs = new Set<number>();
   readonly #lostDataBlobs = new Set<number>();
@@ -273,18 +440,21 @@ class RestoreAttempt {
     this.#parts = parts;
   }
 
-  async run(start: SnapshotName | null): Promise<Restored> {
+  async run(): Promise<Restored> {
     const { route, scribes } = this.#parts;
+    const start = route.plan().snapshot;
     if (start === null) await this.#placeDataBlobs({ through: 0, live: [] });
     else
       await this.#copySnapshot(start).catch((error: unknown) => {
         // Do not try older snapshots after WRONG_KEY. They would fail too, and would obscure the cause.
-        throw isFault(error) && error.code !== 'WRONG_KEY' ? new UnreadableStart(error) : error;
+        throw isFault(error) && error.code !== 'WRONG_KEY' ? new UnreadableStart(route, start, error) : error;
       });
     await this.#copyLog(start);
     const cluster = { ...this.#parts.cluster, restored: await this.#restoredFrom() };
     scribes.enterTerm(firstEntry(cluster).term);
-    await scribes.append(openingEntries(cluster, this.#millis));
+    const { followedIndex } = this.#parts;
+    const ofShards = followedIndex === undefined ? machineFieldsOf(this.configuration) : { followedIndex };
+    await scribes.append(openingEntries(cluster, this.#millis, ofShards));
     return {
       cluster,
       reached: { index: this.#last.index, millis: this.#millis },
@@ -310,7 +480,10 @@ class RestoreAttempt {
         options.progress?.(`restoring the snapshot up to entry ${name.index}`, ++done / snapshot.blocks);
       }
     }
-    const configuration = { id: snapshot.configuration.id, configuration: firstMembers(cluster) };
+    const configuration = {
+      id: snapshot.configuration.id,
+      configuration: withNewMembers(snapshot.configuration.configuration, cluster),
+    };
     scribes.enterTerm(snapshot.id.term);
     await scribes.beginWith({ snapshot: { ...snapshot, configuration }, blocks: counted });
     for (const [position, id] of dataBlobs.live.entries()) {
@@ -318,6 +491,7 @@ class RestoreAttempt {
       options.progress?.('restoring the data blobs of named logs', (position + 1) / dataBlobs.live.length);
     }
     await this.#copyBundle(snapshot.code);
+    this.configuration = snapshot.configuration.configuration;
     this.#last = snapshot.id;
     this.#millis = snapshot.timestampMillis;
   }
@@ -329,6 +503,7 @@ class RestoreAttempt {
     for await (const batches of route.log(start, this.#last, (ids) => this.#copyDataBlobs(ids))) {
       for (const { codeUpgrade } of batches) await this.#copyBundle(codeUpgrade?.to);
       if (this.#isCold) for (const batch of batches) await this.#gatherOutOfLineValue(batch);
+      for (const { configuration } of batches) this.configuration = configuration ?? this.configuration;
       const last = batches.at(-1)!;
       if (last.term > this.#last.term) scribes.enterTerm(last.term);
       await scribes.append(batches.map((batch) => withMembers(batch, cluster)));
@@ -465,16 +640,27 @@ class RestoreAttempt {
  * would point servers at the old members and at the old archive.
  */
 const withMembers = (batch: Batch, cluster: ClusterFile): Batch =>
-  batch.kind === 'configuration' ? encodeConfigurationBatch(batch, firstMembers(cluster)) : batch;
+  batch.configuration === undefined
+    ? batch
+    : encodeConfigurationBatch(batch, withNewMembers(batch.configuration, cluster));
+
+/** The named machines stay listed, so that the new cluster's archive can be restored to a moment before this restore. */
+const withNewMembers = (old: Configuration, cluster: ClusterFile): Configuration => ({
+  ...firstMembers(cluster),
+  ...machineFieldsOf(old),
+});
 
 /**
  * Yields the entries that follow the restored history: the new configuration, the skip entries that `lateSkips` has
  * found, and the index jump. They depend only on the cluster file and the old log, so every host produces the same
  * entries.
+ * @param ofShards The named machines in shard 0, and `followedIndex` in other shards. The machines' `firstVoters` stay those of the old cluster. No disk of the new
+ * cluster is among them, so no scribe can ever begin a restored shard afresh as a voter.
  */
 function* openingEntries(
   cluster: ClusterFile & { restored: RestoredFrom },
   lastMillis: number,
+  ofShards: Partial<Configuration>,
 ): Generator<Batch, void> {
   const { id, skipped = [], archive, coldThrough } = cluster.restored;
   const { index, term } = firstEntry(cluster);
@@ -482,7 +668,7 @@ function* openingEntries(
   // Reuse the old log's last timestamp. This host's clock may be wrong, so only the running cluster advances the time.
   const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: lastMillis });
   const own = archive ? { archive, ...(coldThrough && { coldThrough }) } : ({ wasRestored: true } as const);
-  yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });
+  yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own, ...ofShards });
   for (const entry of skipped) yield encodeSkipBatch(next(), entry);
   yield* jumpBatches(next(), index, { lastIndex: id.index, holds: cluster.restored.holds === true });
 }

@@ -7,12 +7,12 @@
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type EntryId, lastIndex } from '../../../core/types.ts';
+import { type Batch, type Configuration, type EntryId, lastIndex, ORIGIN } from '../../../core/types.ts';
 import { cutBatch } from '../../../wire/batch/batch.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { Segment } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
-import { isUntil, planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
+import { isUntil, type NoPlan, planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
 import type { Generation, Restorable } from '../../archive/plan/spans.ts';
 import { orFault, readAhead } from '../../archive/reading.ts';
 import { notRestorable } from './error-messages.ts';
@@ -59,7 +59,30 @@ export class Route {
   plan(snapshots = this.#usable.snapshots): RestorePlan {
     const plan = planRestore({ segments: this.#usable.segments, snapshots }, this.until);
     if (plan.kind === 'plan') return plan;
-    throw notRestorable(this.#archive.url, this.until, plan, this.faults);
+    throw notRestorable(this.#archive, this.until, plan, this.faults);
+  }
+
+  /** Why the moment is unreachable; null if there is a plan. */
+  get obstacle(): NoPlan | null {
+    const plan = planRestore(this.#usable, this.until);
+    return plan.kind === 'plan' ? null : plan;
+  }
+
+  /** Returns the route to the end of the archive if the archive ends before the moment, and otherwise this route. */
+  orToEnd(): Route {
+    return this.obstacle?.kind === 'tooLate'
+      ? new Route(this.#archive, this.generation, undefined, this.#signal)
+      : this;
+  }
+
+  /** Reads the route, and returns the configuration that is in force at the moment. */
+  async configuration(): Promise<Configuration | undefined> {
+    const start = this.plan().snapshot;
+    const head = start === null ? undefined : (await this.#archive.getSnapshot(start, this.#signal)).snapshot;
+    let newest = head?.configuration.configuration;
+    for await (const batches of this.log(start, head?.id ?? ORIGIN))
+      for (const { configuration } of batches) newest = configuration ?? newest;
+    return newest;
   }
 
   /** Excludes an unreadable snapshot. If no listed snapshot can replace it, also lists the previous generation. */

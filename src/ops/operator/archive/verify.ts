@@ -4,11 +4,12 @@
  */
 
 import { isScriptoriumError, type ScriptoriumError } from '../../../base/errors.ts';
-import type { MachineCode } from '../../../core/types.ts';
+import { shardsOf } from '../../../core/shards.ts';
+import type { Configuration, MachineCode } from '../../../core/types.ts';
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotDataBlobs } from '../../archive/format/contents.ts';
-import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
+import { chunkKey, keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import { type Generation, type Hole, holesOf, type Restorable, type Span, spansOf } from '../../archive/plan/spans.ts';
 import { checkedBundle, hasBundle, orFault, readAhead } from '../../archive/reading.ts';
@@ -18,7 +19,7 @@ import { lastListed, missingPart } from './route.ts';
 export interface Verified {
   readonly clusterId: string;
   readonly url: string;
-  /** True if something can be restored, and there is no hole and no fault. */
+  /** True if something can be restored, and there is no hole and no fault, in this shard and in all of `shards`. */
   readonly isWhole: boolean;
   /** The ranges of entries that can be restored using only objects that passed their checks. */
   readonly spans: readonly Span[];
@@ -27,6 +28,8 @@ export interface Verified {
   /** Messages that each name a damaged or missing object, or two objects that disagree. */
   readonly faults: readonly string[];
   readonly checked: Readonly<Record<'segments' | 'snapshots' | 'dataBlobs' | 'bundles', number>>;
+  /** The result for each shard of a named machine that the newest archived configuration lists. Absent if none. */
+  readonly shards?: readonly (Verified & { readonly label: string })[];
 }
 
 export interface VerifyOptions {
@@ -34,7 +37,7 @@ export interface VerifyOptions {
 }
 
 /**
- * Verifies an archive. The cluster may keep uploading objects and deleting expired ones during the check. Rejects with
+ * Verifies an archive, with all shards that it lists. The cluster may keep uploading objects and deleting expired ones during the check. Rejects with
  * WRONG_KEY or STORE_FAILED.
  */
 export async function verifyArchive(archive: Archive, { progress }: VerifyOptions = {}): Promise<Verified> {
@@ -49,7 +52,13 @@ export async function verifyArchive(archive: Archive, { progress }: VerifyOption
     progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));
   };
   for await (const generation of archive.lister().generations(null)) await check.generation(generation, reached);
-  return await check.result();
+  const own = await check.result();
+  const shards = [];
+  for (const { shard, label } of shardsOf(check.newest.configuration)) {
+    const options = { progress: (step: string, share: number) => progress?.(`${label}: ${step}`, share) };
+    shards.push({ label, ...(await verifyArchive(archive.forShard(shard), options)) });
+  }
+  return shards.length === 0 ? own : { ...own, isWhole: own.isWhole && shards.every(({ isWhole }) => isWhole), shards };
 }
 
 /**
@@ -72,9 +81,16 @@ function condensed(names: Restorable): Restorable {
 class ArchiveCheck {
   /** The objects that cannot be used, because they or their data blobs are faulty, each with its error. */
   readonly failed = new Map<SegmentName | SnapshotName, ScriptoriumError>();
+  /** The newest configuration that has been read, and its index. */
+  newest: { readonly index: number; readonly configuration: Configuration } = {
+    index: 0,
+    configuration: { scribes: [] },
+  };
   readonly #archive: Archive;
   readonly #dataBlobs = new Map<number, Promise<void>>();
   readonly #bundles = new Map<string, Promise<unknown>>();
+  /** The keys of the last chunks that passed their check. The next snapshot shares most of them. */
+  #intactChunks = new Set<string>();
   /** The index and the data blobs of the oldest snapshot that passed its check. */
   #oldest: ({ readonly index: number } & SnapshotDataBlobs) | null = null;
   #hasFirstEntry = false;
@@ -120,8 +136,12 @@ class ArchiveCheck {
   }
 
   async snapshot(name: SnapshotName): Promise<undefined> {
-    const { snapshot, dataBlobs, blocks } = await this.#archive.getSnapshot(name);
-    for await (const _ of blocks());
+    const { snapshot, dataBlobs, chunks, ownBlocks } = await this.#archive.getSnapshot(name);
+    this.#noteConfiguration(snapshot.configuration.id.index, snapshot.configuration.configuration);
+    for await (const _ of ownBlocks());
+    for (const chunk of chunks)
+      if (!this.#intactChunks.has(chunkKey(chunk, 0))) for await (const _ of this.#archive.chunkBlocks(chunk));
+    this.#intactChunks = new Set(chunks.map((chunk) => chunkKey(chunk, 0)));
     for (const id of dataBlobs.live) await this.#dataBlob(id);
     await this.#bundle(snapshot.code);
     this.#oldest ??= { index: name.index, ...dataBlobs };
@@ -131,6 +151,7 @@ class ArchiveCheck {
   async segment(name: SegmentName): Promise<undefined> {
     this.#hasFirstEntry ||= name.firstIndex === 1;
     const { batches, dataBlobs } = await this.#archive.getSegment(name);
+    for (const { firstIndex, configuration } of batches) this.#noteConfiguration(firstIndex, configuration);
     // Skip the data blobs that were already dead at the oldest snapshot, because retention may have deleted them.
     // But if the archive still has entry 1, skip nothing: a restore from entry 1 needs those data blobs too.
     const isDead = this.#oldest === null || this.#hasFirstEntry ? () => false : deadBy(this.#oldest);
@@ -169,6 +190,10 @@ class ArchiveCheck {
       if (!isReplaced || (await this.#archive.has(keyOf(name)))) errors.push(error);
     }
     return errors;
+  }
+
+  #noteConfiguration(index: number, configuration: Configuration | undefined): void {
+    if (configuration !== undefined && index > this.newest.index) this.newest = { index, configuration };
   }
 
   #dataBlob(id: number): Promise<void> {

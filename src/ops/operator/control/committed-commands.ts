@@ -12,11 +12,12 @@
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TEXT, TIME } from '../../../base/options.ts';
+import { unpinned } from '../../../base/unpinned.ts';
 import { type Batch, type DataBlobRange, type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
-import { isRefusal } from '../../../net/rpc/connection.ts';
-import { readClusterLog } from '../../../net/rpc/log-reader.ts';
-import { ADDRESSES, CLUSTER_ID } from '../../../net/rpc/option-rules.ts';
+import { readClusterLog, whyAbsenceIsUnproven } from '../../../net/rpc/log-reader.ts';
+import { ADDRESSES, CLUSTER_ID, SHARD } from '../../../net/rpc/option-rules.ts';
 import { Peers, type StatusWatch } from '../../../net/rpc/peers.ts';
+import { isRefusal } from '../../../net/rpc/server-refusal.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import { askEach, type FoundScribe, workerIn } from '../../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, TLS } from '../../../net/security.ts';
@@ -64,6 +65,17 @@ export interface CommittedOptions {
   /** Id of the cluster, as in its cluster file. */
   readonly clusterId: string;
   /**
+   * The shard of a named machine whose commands are wanted, such as `billing` or `seats/3`. Each shard has its own
+   * indexes.
+   * @defaultValue shard 0, which runs the option `machine`
+   */
+  readonly shard?: string | undefined;
+  /**
+   * The number of the shard, for a caller that knows the number and gives no `shard`.
+   * @internal
+   */
+  readonly shardNumber?: number | undefined;
+  /**
    * Directory with this reader's `tls.key`, `tls.crt` and `ca.crt`.
    * @defaultValue none: no TLS
    */
@@ -108,6 +120,8 @@ export interface CommittedOptions {
 
 const checkOptions = optionsCheck<CommittedOptions>({
   clusterId: required(CLUSTER_ID),
+  shard: TEXT,
+  shardNumber: SHARD,
   scribes: required(ADDRESSES),
   tls: TLS,
   from: INDEX,
@@ -119,37 +133,49 @@ const checkOptions = optionsCheck<CommittedOptions>({
 });
 
 const RETRY_MILLIS = 200;
+/** The extra pause before the next attempt if too few scribes have answered. A distant scribe may still be connecting. */
+const SLOW_SCRIBE_MILLIS = 1000;
 /**
  * How many times to try to start reading. An attempt can fail because a connection breaks, or because a snapshot is
  * dropped after it was listed.
  */
 const ATTEMPTS = 3;
 
-/**
- * Yields each command that took effect, once and in order. As an exception, it also yields commands that an operator
- * has told the workers to skip.
- *
- * The feed puts no load on the workers. It reads from the scribes, and reads dropped entries from the archive.
- * To continue later, remember the `index` of the last command, and pass `index + 1` as `from`.
- * @example
- *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
- *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
- * @throws RANGE_GONE if wanted commands have been dropped, or if a restore has lost the entry before `from`;
- * UNREACHABLE, CORRUPT, FORBIDDEN, WRONG_CLUSTER, BAD_OPTION, BAD_CERTIFICATE; and whatever `onSnapshot` throws.
- */
+/** Implements the public function of this name (src/committed-commands.ts), which describes it. */
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
   checkOptions(options);
   const { security, release } = await openSecurity(options.tls);
-  const feed = new Feed({ clusterId: options.clusterId, security: { ...security, isApplication: true } }, options);
-  const close = (): void => feed.close();
+  const cluster = { clusterId: options.clusterId, security: { ...security, isApplication: true } };
+  let feed: Feed | undefined;
+  const close = (): void => feed?.close();
   options.signal?.addEventListener('abort', close);
   try {
+    const shard = options.shard === undefined ? options.shardNumber : await numberOf(options.shard, cluster, options);
+    if (options.signal?.aborted === true) return;
+    feed = new Feed({ ...cluster, shard }, options);
     yield* feed.commands();
   } finally {
     options.signal?.removeEventListener('abort', close);
     close();
     release();
   }
+}
+
+/** Asks the scribes for the number of the shard `name`. A live feed waits for scribes until it is aborted. */
+async function numberOf(name: string, cluster: Access, options: CommittedOptions): Promise<number | undefined> {
+  const { findShard } = await import('./shard-contacts.ts');
+  const { scribes, live, signal } = options;
+  for (let attempt = 1; !signal?.aborted; attempt++) {
+    try {
+      return (await findShard({ ...cluster, scribes, workers: [] }, name)).shard;
+    } catch (error) {
+      if (signal?.aborted) break;
+      const isSilence = isScriptoriumError(error) && error.code === 'UNREACHABLE';
+      if (!isSilence || (live !== true && attempt === ATTEMPTS)) throw error;
+    }
+    await pause(RETRY_MILLIS);
+  }
+  return undefined;
 }
 
 /** The point at which the feed starts reading. */
@@ -220,7 +246,8 @@ class Feed {
           lost = whyLost(this.#knownIndex, batch);
           if (lost !== null) throw lost;
           if (batch.configuration !== undefined) this.#scribes.learn(batch.firstIndex, batch.configuration);
-          for (const command of reader.apply(batch, this.#from)) if (!this.#isAborted) yield command;
+          for (const command of reader.apply(batch, this.#from))
+            if (!this.#isAborted) yield { ...command, command: unpinned(command.command) };
           if (lastIndex(batch) >= this.#from) {
             this.#from = lastIndex(batch) + 1;
             this.#archiveFault = null;
@@ -274,13 +301,14 @@ class Feed {
 
   /** Tries to start from the archive. Returns null if it does not have the entry `from`, or cannot be read. */
   async #beginInArchive(url: string, from: Index): Promise<Beginning | null> {
-    const { since, signal, archiveKeyFile: keyFile, clusterId } = this.#options;
+    const { since, signal, archiveKeyFile: keyFile } = this.#options;
+    const { clusterId, shard } = this.#access;
     const sinceMillis = Number(since ?? 0);
     // Load the archive code lazily: the package's entry point imports this file, and most programs use no archive.
     const { openArchive } = await import('../archive/open.ts');
     const { historyFrom } = await import('../archive/history.ts');
     try {
-      this.#archive ??= await openArchive({ url, keyFile, clusterId });
+      this.#archive ??= await openArchive({ url, keyFile, clusterId, shard });
       const { start, batches } = await historyFrom(this.#archive, from, sinceMillis, signal);
       const reader = new CommandReader(sinceMillis);
       if (start !== null) await reader.restore(start.snapshot, start.blocks(), false);
@@ -317,7 +345,8 @@ class Feed {
    * 3. the archive;
    * 4. the newest snapshot, which is then passed to `onSnapshot`.
    *
-   * Throws RANGE_GONE if none of these is possible.
+   * Throws RANGE_GONE if none of these is possible. Throws UNREACHABLE, instead of giving up wanted commands, if so many
+   * scribes are silent that the cluster may still keep those commands.
    */
   async #begin(): Promise<Beginning> {
     const { since, signal, onSnapshot } = this.#options;
@@ -353,6 +382,11 @@ class Feed {
     if (before === undefined && url !== undefined && wantsCommands && this.#archiveFault === null) {
       const archived = await this.#beginInArchive(url, from);
       if (archived !== null) return archived;
+    }
+    const doubt = before === undefined && wantsCommands ? whyAbsenceIsUnproven(this.#scribes) : null;
+    if (doubt !== null) {
+      await pause(SLOW_SCRIBE_MILLIS);
+      throw doubt;
     }
     const snapshot = before ?? (onSnapshot === undefined ? undefined : snapshots[0]);
     if (snapshot === undefined) {

@@ -71,7 +71,7 @@ export async function withClusterHistory<T>(
   let archive: Archive | undefined;
   const archived = async (): Promise<History | null> => {
     if (url === undefined) return null;
-    archive = await openArchive({ url, keyFile, clusterId: access.clusterId });
+    archive = await openArchive({ url, keyFile, clusterId: access.clusterId, shard: access.shard });
     const found = await historyOfOneCode(archive, undefined, progress);
     if (found.lastIndex >= status.logStart.index) return continued(found, access, addresses);
     const message = `the archive ends at entry ${found.lastIndex}, before the scribes' log begins`;

@@ -5,16 +5,27 @@
  * `scriptorium` commands, and most of them start with `findLeader`. The other files:
  * - snapshots.ts, upgrade-code.ts, reload.ts and skip.ts make the cluster take a snapshot, change code or skip an
  *   entry.
+ * - machines.ts creates, lists and deletes named machines.
  * - layout.ts checks a membership change against the scribes' zones.
  * - history.ts, log-source.ts, replay.ts, compare-logs.ts and committed-commands.ts read the log.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { archivesTo, decidesBy, isStable, type MembershipChange, withAddress } from '../../../core/membership.ts';
+import {
+  archivesTo,
+  decidesBy,
+  isSingleEntryChange,
+  isStable,
+  type MembershipChange,
+  withAddress,
+} from '../../../core/membership.ts';
 import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
-import type { ScribeMember, StorageUuid } from '../../../core/types.ts';
+import { describeLag, laggingShards } from '../../../core/shard-lag.ts';
+import { isMachineChange, planMachines } from '../../../core/shards.ts';
+import type { ScribeMember, StorageUuid, Voters } from '../../../core/types.ts';
 import { hostAndPort, namesWorker, workerAt } from '../../../net/address.ts';
+import { Peers } from '../../../net/rpc/peers.ts';
 import {
   type Asked,
   askEach,
@@ -29,6 +40,7 @@ import {
 } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import { LOOPBACK_ONLY } from '../../../net/security.ts';
+import { clusterIn, shardReportsIn } from '../../../net/status/shard-reports.ts';
 import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { Client } from '../../../node/client/client.ts';
 
@@ -49,6 +61,7 @@ export interface Leader {
 /** How long `findLeader` keeps trying by default. It retries because an election may be in progress. */
 const TIMEOUT_MILLIS = 5_000;
 const POLL_MILLIS = 50;
+const SHARDS_POLL_MILLIS = 250;
 
 /** Errors that leave the outcome of a membership change unknown. The next leader knows the outcome. */
 const OUTCOME_UNKNOWN: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
@@ -217,6 +230,7 @@ function isComplete(
   leavingUuid: string | undefined,
   configuration: IndexedConfiguration,
 ): boolean {
+  if (isMachineChange(change)) return planMachines(configuration, change).kind === 'same';
   if (change.kind === 'archive') return archivesTo(configuration, change.archive);
   const has = (storageUuid: StorageUuid | undefined): boolean =>
     configuration.scribes.some((member) => member.storageUuid === storageUuid);
@@ -231,17 +245,65 @@ function isComplete(
 }
 
 /**
- * Requests a membership change and waits until it is complete. If the leader is lost, the request is sent again to the
+ * Waits until every shard has the voters of shard 0 (R36). `configuration` is a committed configuration of shard 0. At
+ * the time `end`, rejects with DEADLINE_EXCEEDED, and names the shards that lag.
+ *
+ * @param onWait - Called whenever the reason for waiting changes.
+ */
+export async function awaitShards(
+  access: Access,
+  configuration: IndexedConfiguration,
+  end: number,
+  onWait?: (why: string) => void,
+): Promise<void> {
+  let goal = { index: configuration.index, voters: configuration as Voters, machines: configuration.machines ?? [] };
+  if (goal.machines.length === 0) return;
+  const peers = new Peers(access);
+  using _ = { [Symbol.dispose]: peers.close };
+  for (let before = ''; ; await pause(SHARDS_POLL_MILLIS)) {
+    const found = await peers.scribes(goal.voters.scribes.map(({ address }) => address));
+    const statuses = found.map(({ status }) => status);
+    // Meanwhile the members may change again, or a machine may be deleted.
+    for (const cluster of statuses.map(clusterIn)) if (cluster !== null && cluster.index > goal.index) goal = cluster;
+    // After the deletion of the last machine, a status has no field `cluster`.
+    const hasNoMachines = ({ configuration: own, commitIndex }: ScribeStatus): boolean =>
+      own.index > goal.index && commitIndex >= own.index && own.machines === undefined;
+    const why = describeLag(laggingShards(goal.voters, goal, shardReportsIn(statuses)));
+    if (why === null || statuses.some(hasNoMachines)) return;
+    if (systemClock.now() >= end) {
+      const message = `the change is not finished, so give up no scribe's disk yet: ${why}`;
+      throw new ScriptoriumError('DEADLINE_EXCEEDED', message, { outcome: 'unknown' });
+    }
+    if (why !== before) onWait?.(why);
+    before = why;
+  }
+}
+
+interface ChangeRequest {
+  readonly leader: Leader;
+  readonly change: MembershipChange;
+  readonly deadlineMillis: number;
+  /** Called with the reason while shard 0 has made the change, and other shards have not followed yet. */
+  readonly onWait?: (why: string) => void;
+}
+
+/**
+ * Requests a membership change and waits until it is complete in every shard. If the leader is lost, the request is sent again to the
  * next leader. This is safe, because repeating a completed change has no effect.
  *
  * Rejects with CHANGE_REFUSED, FORBIDDEN or BAD_OPTION if nothing was changed. After an error with the outcome
  * `unknown`, the change may still complete.
  */
-export async function completeMembershipChange(
-  contacts: Contacts,
-  { leader, change, deadlineMillis }: { leader: Leader; change: MembershipChange; deadlineMillis: number },
-): Promise<Leader> {
+export async function completeMembershipChange(contacts: Contacts, request: ChangeRequest): Promise<Leader> {
+  const { leader, change, deadlineMillis, onWait } = request;
   const end = systemClock.now() + deadlineMillis;
+  const isAboutVoters = change.kind !== 'archive' && !isSingleEntryChange(leader.status.configuration, change);
+  const finalLeader = await changeOneLog(contacts, request, end);
+  if (isAboutVoters) await awaitShards(contacts, finalLeader.status.configuration, end, onWait);
+  return finalLeader;
+}
+
+async function changeOneLog(contacts: Contacts, { leader, change }: ChangeRequest, end: number): Promise<Leader> {
   const leaving = 'scribeId' in change ? change.scribeId : undefined;
   const leavingUuid = leader.status.configuration.scribes.find(({ scribeId }) => scribeId === leaving)?.storageUuid;
   const findLeaderAgain = (outcome: 'executed' | 'unknown'): Promise<Leader> =>
@@ -257,6 +319,7 @@ export async function completeMembershipChange(
     await using client = await Client.connect({
       workers: [asked.address],
       clusterId: contacts.clusterId,
+      shard: contacts.shard,
       tls: { ...(contacts.security ?? LOOPBACK_ONLY), isApplication: false },
     });
     try {

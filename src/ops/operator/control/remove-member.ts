@@ -3,13 +3,14 @@
  * program has no operator who looks at `status` first, so this file also refuses a removal that is merely risky.
  */
 
+import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { planChange } from '../../../core/membership.ts';
 import { failureTolerance, membersOf } from '../../../core/quorum.ts';
 import type { Configuration, ScribeMember, StorageUuid } from '../../../core/types.ts';
 import { answered, type ClusterStatus, ClusterWatch, countingAmong } from '../monitor/cluster-status.ts';
 import { whyWorseLayout } from './layout.ts';
-import { type Contacts, completeMembershipChange, findLeader } from './members.ts';
+import { awaitShards, type Contacts, completeMembershipChange, findLeader } from './members.ts';
 
 export interface Removal {
   /** Picks the scribe to remove from the members. Returns undefined if that scribe is not a member. */
@@ -39,18 +40,20 @@ function whyUnsafeToRemove(
 }
 
 /**
- * Removes a scribe, and resolves when a configuration without it is committed. The cluster then no longer needs the
- * scribe's disk. Rejects with CHANGE_REFUSED if the removal is unsafe, and then nothing was changed.
+ * Removes a scribe, and resolves when a configuration without it is committed in every shard. The cluster then no
+ * longer needs the scribe's disk. Rejects with CHANGE_REFUSED if the removal is unsafe, and then nothing was changed.
  */
 export async function removeMember(
   contacts: Contacts,
   { choose, allowZoneRisk, deadlineMillis }: Removal,
 ): Promise<void> {
+  // Stop waiting for shards a little early, so that the caller learns which shards lag before its own deadline passes.
+  const end = systemClock.now() + 0.9 * deadlineMillis;
   const leader = await findLeader(contacts, deadlineMillis / 2);
   const { configuration, commitIndex } = leader.status;
   const leaving = choose(membersOf(configuration));
   if (leaving === undefined) {
-    if (commitIndex >= configuration.index) return;
+    if (commitIndex >= configuration.index) return await awaitShards(contacts, configuration, end);
     throw new ScriptoriumError('CHANGE_REFUSED', 'a change of the members is not committed yet; try again');
   }
   const change = { kind: 'remove', scribeId: leaving.scribeId } as const;
@@ -60,5 +63,6 @@ export async function removeMember(
   if (danger !== null) throw refused(danger);
   const zoneRisk = allowZoneRisk ? null : await whyWorseLayout(contacts, leader.status, change);
   if (zoneRisk !== null) throw refused(`${zoneRisk}; set allowZoneRisk if this is one step of several`);
-  await completeMembershipChange(contacts, { leader, change, deadlineMillis });
+  const leftMillis = configuration.machines === undefined ? deadlineMillis : Math.max(1, end - systemClock.now());
+  await completeMembershipChange(contacts, { leader, change, deadlineMillis: leftMillis });
 }

@@ -52,6 +52,8 @@ export async function replay(
       const toSkip = skipped.filter((index) => batch.firstIndex <= index && index <= lastIndex(batch));
       if (batch.codeUpgrade !== undefined && !isNamingCommand(batch.codeUpgrade) && toSkip.length === 0)
         throw codeChangedAt(batch.firstIndex);
+      if (batch.codeUpgrade !== undefined && isNamingCommand(batch.codeUpgrade) && found.commands === 0)
+        for (const host of hosts) host.announceCode(batch.codeUpgrade.to);
       const task = machineBatch(batch, true, toSkip.length > 0 ? toSkip : undefined);
       const answers = await Promise.all(hosts.map((host) => host.apply([task])));
       found.entries += batch.count;

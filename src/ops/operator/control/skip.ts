@@ -5,7 +5,7 @@
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
-import { isRefusal } from '../../../net/rpc/connection.ts';
+import { isRefusal } from '../../../net/rpc/server-refusal.ts';
 import { withConnection } from '../../../net/rpc/status-queries.ts';
 import { type Contacts, findLeader } from './members.ts';
 

@@ -1,14 +1,16 @@
 /** Makes a running cluster take a snapshot, and finds the snapshots and data blobs that a backup has to copy. */
 
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import type { Configuration } from '../../../core/types.ts';
 import { type FoundDataBlob, findDataBlobs, listDataBlobs, newestCatalog } from '../../../net/rpc/data-blobs.ts';
+import { storageOf } from '../../../net/rpc/objects.ts';
 import { ask, askQuorum, failure, type Peer, withPeers } from '../../../net/rpc/peers.ts';
-import { requestSnapshot } from '../../../net/rpc/snapshots.ts';
+import { listSnapshots, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { type Asked, askEach, withConnection } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
+import { newBytesOf } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 
@@ -19,6 +21,22 @@ import { type Contacts, findLeader, newestConfiguration } from './members.ts';
  */
 export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
   return await withConnection((await findLeader(contacts)).address, contacts, requestSnapshot);
+}
+
+/**
+ * Like `takeSnapshot`, and also tells how much of the snapshot is new. `writtenBytes` is the size of the snapshot's
+ * blobs that the scribes did not have before this call. It is null if too few scribes have told what they had.
+ */
+export async function takeMeasuredSnapshot(
+  contacts: Contacts,
+): Promise<{ readonly snapshot: Snapshot; readonly writtenBytes: number | null }> {
+  const { address, status } = await findLeader(contacts);
+  const earlier = await listSnapshots(contacts, storageOf(status.configuration).scribes).then(
+    (listed) => listed.map(({ snapshot }) => snapshot),
+    (error: unknown) => (isScriptoriumError(error) ? null : Promise.reject(error)),
+  );
+  const snapshot = await withConnection(address, contacts, requestSnapshot);
+  return { snapshot, writtenBytes: earlier && newBytesOf(snapshot, earlier) };
 }
 
 /**

@@ -37,6 +37,12 @@ export async function upgradeMachine(
   return await upgradeCode(contacts, offered, replays);
 }
 
+/** Does the leader's dry run with which `upgradeMachine` begins, and changes nothing. Rejects as that function does. */
+export async function tryMachine(contacts: Contacts, path: string, settings?: object): Promise<void> {
+  const { offered } = await CodeLibrary.open({ module: pathToFileURL(path), settings });
+  await ask((await findLeader(contacts)).address, contacts, offered, 'try');
+}
+
 /**
  * Does a dry run of the module at `path` on the leader, and changes nothing. The old and the new code both answer
  * `query`. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING.

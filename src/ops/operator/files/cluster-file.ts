@@ -10,7 +10,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { BOOLEAN, checkArgument, NUMBER, OBJECT, optionsCheck, rule, TEXT } from '../../../base/options.ts';
 import { randomHex } from '../../../base/random.ts';
-import { throwIfShortage } from '../../../base/shortage.ts';
+import { lazily, retry, throwIfShortage } from '../../../base/shortage.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { whyNotQuorums } from '../../../core/quorum.ts';
 import {
@@ -24,7 +24,6 @@ import {
   type ScribeMember,
   type StorageUuid,
 } from '../../../core/types.ts';
-import { Journal } from '../../../storage/journal.ts';
 import { encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
 import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../../wire/fields.ts';
 import { createFile, makeDirectory, replaceFile } from './directories.ts';
@@ -80,6 +79,8 @@ export interface RestoredFrom {
   readonly signatures?: Readonly<Record<string, string>>;
   /** Index of the first entry of this cluster. It is higher than any index that the old cluster can have reached. */
   readonly firstIndex: number;
+  /** The same record for each shard of a named machine, by the shard's number. `id.index` is 0 if it began empty. */
+  readonly shards?: Readonly<Record<string, RestoredFrom>>;
 }
 
 /** Options of `formatScribe`. */
@@ -94,9 +95,21 @@ export interface FormatOptions {
    * @defaultValue false
    */
   readonly allowBuffered?: boolean;
+  /**
+   * Finish sooner, and leave most zeros of the first segment for the scribe to write when it is idle.
+   * @defaultValue false
+   */
+  readonly defersZeros?: boolean;
 }
 
-const checkFormatOptions = optionsCheck<FormatOptions>({ segmentBytes: NUMBER, allowBuffered: BOOLEAN });
+/** Most programs only read a cluster file, and need not load the journal for that. */
+const importJournal = lazily(() => import('../../../storage/journal.ts'));
+
+const checkFormatOptions = optionsCheck<FormatOptions>({
+  segmentBytes: NUMBER,
+  allowBuffered: BOOLEAN,
+  defersZeros: BOOLEAN,
+});
 const NEW_SCRIBES = rule(
   'an array of { scribeId, address }',
   (value) => Array.isArray(value) && value.every(OBJECT.accepts),
@@ -182,6 +195,7 @@ export async function formatNonVoter(
   directory: string,
   options: FormatOptions = {},
 ): Promise<void> {
+  const { Journal } = await retry(importJournal);
   makeDirectory(directory);
   await Journal.format({ directory, identity: { clusterId, scribeId, storageUuid: randomHex(16) }, ...options });
 }
@@ -212,6 +226,7 @@ export async function formatScribe(
       'the first scribes of a restored cluster must be created from the archive; run `scriptorium init --from`',
     );
   const member = memberOf(file, scribeId);
+  const { Journal } = await retry(importJournal);
   makeDirectory(directory);
   await Journal.format({
     directory,
@@ -299,7 +314,7 @@ function parseRecovered(value: unknown, bad: (rule: string) => ScriptoriumError)
 }
 
 function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError): RestoredFrom {
-  const { clusterId, skipped, signatures, firstIndex, ...rest } = (value ?? {}) as Partial<
+  const { clusterId, skipped, signatures, firstIndex, shards, ...rest } = (value ?? {}) as Partial<
     Record<keyof RestoredFrom, unknown>
   >;
   const id = parseEntryId(rest.id);
@@ -319,7 +334,15 @@ function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError):
     ...parseOwnArchive(rest, bad),
     ...(signatures !== undefined && { signatures }),
     firstIndex: firstIndex as number,
+    ...(shards !== undefined && { shards: parseRestoredShards(shards, bad) }),
   };
+}
+
+function parseRestoredShards(value: unknown, bad: (rule: string) => ScriptoriumError): Record<string, RestoredFrom> {
+  const entries = OBJECT.accepts(value) ? Object.entries(value as object) : null;
+  if (!entries?.every(([shard, record]) => /^[1-9]\d*$/.test(shard) && record?.shards === undefined))
+    throw bad('restored.shards must map the number of each shard to a record like restored');
+  return Object.fromEntries(entries.map(([shard, record]) => [shard, parseRestored(record, bad)]));
 }
 
 const isTexts = (value: unknown): value is Record<string, string> =>

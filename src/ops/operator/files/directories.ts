@@ -10,6 +10,7 @@ import { isScriptoriumError } from '../../../base/errors.ts';
 import { BLOBS_FOLDER } from '../../../storage/blobs/folder.ts';
 import { syncFolder, syncFolderIfSupported } from '../../../storage/blobs/new-file.ts';
 import { cannotMake, codeOf, isUnsupported } from '../../../storage/file-errors.ts';
+import { syncFile } from '../../../storage/sync-file.ts';
 
 type Content = string | AsyncIterable<Uint8Array>;
 
@@ -149,7 +150,7 @@ async function writeSynced(path: string, content: Content, mode?: number): Promi
   const file = await open(path, 'w', mode);
   try {
     await writeFile(file, content);
-    await file.sync();
+    await syncFile(file);
   } finally {
     await file.close();
   }

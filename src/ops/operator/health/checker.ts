@@ -21,6 +21,7 @@ import { checkProtocols } from './protocols.ts';
 import { checkScribes } from './scribes.ts';
 import { checkSecrets } from './secrets.ts';
 import { checkServing } from './serving.ts';
+import { withShardAlarms } from './shards.ts';
 import { checkSnapshots } from './snapshots.ts';
 import { checkZones } from './zones.ts';
 
@@ -55,9 +56,13 @@ const RULES = [
   raisedByServers,
 ];
 
-/** Returns all alarms of the cluster, those with the severity `bad` first. */
+/** The rules that also run for each shard of a named machine. The other rules are about whole servers. */
+const LOG_RULES = [checkServing, checkNetwork, checkScribes, checkSnapshots, raisedByServers];
+
+/** Returns all alarms of the cluster and of its shards, those with the severity `bad` first. */
 export function checkHealth(facts: ClusterFacts): readonly Alarm[] {
-  const all = RULES.flatMap((rule) => rule(facts));
+  const ofFirst = RULES.flatMap((rule) => rule(facts));
+  const all = withShardAlarms(facts, ofFirst, (shard) => LOG_RULES.flatMap((rule) => rule(shard)));
   return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
 }
 
@@ -70,9 +75,12 @@ export function healthOf(alarms: readonly Alarm[]): Health {
   return alarms.length > 0 ? 'warning' : 'good';
 }
 
-/** Returns the alarms about one server. `title` names the server, as in `scribe a` or `worker w1`. */
+/**
+ * Returns the alarms about one server, without those about its part in a shard of a named machine. `title` names the
+ * server, as in `scribe a` or `worker w1`.
+ */
 export const alarmsAbout = (alarms: readonly Alarm[], title: string): readonly Alarm[] =>
-  alarms.filter(({ server }) => server === title);
+  alarms.filter(({ server, shard }) => server === title && shard === undefined);
 
 /** Returns the word for a server in the column `state` of a status table, given the alarms about that server. */
 export const stateOf = (own: readonly Alarm[]): string => own.find(({ state }) => state !== undefined)?.state ?? 'ok';

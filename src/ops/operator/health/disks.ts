@@ -49,7 +49,8 @@ export function checkDisks(facts: ClusterFacts): readonly Alarm[] {
       found.push(alarm('unsynced-disk', { ...disk, message: scribe.durabilityWarning }));
     if (scribe.shortage === 'NO_SPACE')
       found.push(alarm('full-disk', { ...disk, state: 'no space', message: 'there is no room for the next log file' }));
-    else if (scribe.noSpace)
+    // A scribe raises the alarm for a full quota itself.
+    else if (scribe.noSpace && scribe.shortage !== 'QUOTA')
       found.push(
         alarm('idle-scribe', { ...about(scribe), state: 'no files', message: 'it cannot open the next log file' }),
       );

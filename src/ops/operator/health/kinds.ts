@@ -28,6 +28,21 @@ export const DERIVED_ALARMS = {
     costs: 'commands are refused',
     remedy: 'remove data with `evenIfFull`, or give the workers more memory and a larger --max-old-space-size',
   },
+  'machine-without-worker': {
+    severity: 'bad',
+    costs: 'clients can neither write nor read the machine, and no scribe can be replaced or removed completely',
+    remedy: 'start a worker with --serve, or a node with the machine in `machines`; or run `machines delete`',
+  },
+  'shard-without-worker': {
+    severity: 'bad',
+    costs: 'clients can neither write nor read the shard, and no scribe can be replaced or removed completely',
+    remedy: 'start a worker that serves the shard; check `only=` in the --serve of each worker',
+  },
+  'lagging-members': {
+    severity: 'bad',
+    costs: 'the shard may have fewer copies than the cluster has scribes',
+    remedy: 'keep the old scribes and their disks, and wait; if the shard has no leader, start a worker for it',
+  },
   'worker-not-ready': {
     severity: 'bad',
     costs: 'the worker serves no clients, and cannot replace the leader at once',
@@ -78,6 +93,16 @@ export const DERIVED_ALARMS = {
     severity: 'warning',
     costs: 'a scribe with a full disk stores nothing new',
     remedy: 'free space, or take snapshots more often, so that the log gets shorter',
+  },
+  'missing-receives': {
+    severity: 'warning',
+    costs: 'those events wait while this worker leads',
+    remedy: 'start all workers of the machine with the same `receives`',
+  },
+  'filling-quota': {
+    severity: 'warning',
+    costs: 'a shard whose quota is full stores nothing new',
+    remedy: 'remove data and run `snapshot take --compact --shard`, or raise the quota with `machines quota`',
   },
   'cut-link': {
     severity: 'bad',
@@ -133,6 +158,11 @@ export const DERIVED_ALARMS = {
     severity: 'warning',
     costs: 'features that need the newer protocol are refused',
     remedy: 'finish the upgrade, or downgrade while that is still possible',
+  },
+  'unchunked-snapshots': {
+    severity: 'warning',
+    costs: 'each snapshot writes and archives the whole state, and not only what has changed',
+    remedy: 'upgrade or start the servers that the alarm names, or remove a scribe that is gone for good',
   },
   'few-descriptors': {
     severity: 'warning',

@@ -2,21 +2,35 @@
  * Rules of the health checker (checker.ts) for rolling upgrades: which protocol versions the servers speak, and whether
  * the cluster can still be downgraded to an older one.
  */
+
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
+import { answersForAbsence } from '../../../net/rpc/objects.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration, SINCE } from '../../../wire/protocols.ts';
-import { type ClusterFacts, idOf, serversIn } from './facts.ts';
+import { type ClusterFacts, hasChunkedSnapshot, idOf, scribesIn, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** Returns a sentence that says whether a downgrade from the protocol `newest` is still possible. */
-function goingBack({ cluster: { configuration, workers } }: ClusterFacts, newest: number): string {
-  if (configuration === null) return 'it is not known whether a downgrade is possible';
-  const needed = protocolOfConfiguration(configuration);
-  if (needed >= newest) return `the log requires protocol ${needed}, so a downgrade to an older one is not possible`;
-  const hasSettings = workers.some(({ machineSettings }) => machineSettings !== undefined);
-  if (hasSettings && needed < SINCE.machineSettings)
-    return `the state machine has settings, so workers of protocol ${needed} cannot run it`;
-  return `a downgrade to protocol ${needed} is possible`;
+function goingBack(facts: ClusterFacts, newest: number): string {
+  const { configuration, workers } = facts.cluster;
+  // The configuration of a named machine's shard does not show what the log of shard 0 requires.
+  const isNamedShard = serversIn(facts).some(({ shard = 0 }) => shard > 0);
+  const needed = isNamedShard ? SINCE.changes.createMachine! : configuration && protocolOfConfiguration(configuration);
+  const obstacles: string[] = [];
+  if (needed !== null && needed >= newest)
+    obstacles.push(`the log requires protocol ${needed}, so a downgrade to an older one is not possible`);
+  else if (needed !== null && needed < SINCE.machineSettings && workers.some(hasSettings))
+    obstacles.push(`the state machine has settings, so workers of protocol ${needed} cannot run it`);
+  if ((needed ?? PROTOCOL_MIN) <= SINCE.chunks && hasChunkedSnapshot(facts))
+    obstacles.push('a snapshot is stored in chunks, so a downgrade to a build without chunks is not possible');
+  if (obstacles.length > 0) return obstacles.join('; ');
+  // Scribes that do not answer may hold a snapshot in chunks. Such a snapshot is on a quorum of scribes.
+  if (configuration === null || scribesIn(facts).length < answersForAbsence(configuration))
+    return 'it is not known whether a downgrade is possible';
+  return `a downgrade to protocol ${needed} is possible, unless the state machine was deployed with a newer runtime`;
 }
+
+const hasSettings = ({ machineSettings }: WorkerStatus): boolean => machineSettings !== undefined;
 
 export function checkProtocols(facts: ClusterFacts): readonly Alarm[] {
   const servers = serversIn(facts);

@@ -5,7 +5,7 @@
 import { median } from '../../../base/statistics.ts';
 import type { Activity } from '../../../net/status/event-history.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import { answered, type ScribeReport } from './cluster-status.ts';
+import { answered, type ClusterStatus } from './cluster-status.ts';
 
 /**
  * One line of a chart, with a value for each interval, oldest first. A value is null if it is unknown, or if nothing
@@ -57,16 +57,24 @@ const delaysOf = (scribeId: string, workers: readonly WorkerStatus[]): (number |
     largest,
   );
 
-export function chartsOf(scribes: readonly ScribeReport[], workers: readonly WorkerStatus[]): Charts {
-  const written = scribes.filter(answered).map(({ history }) => history.activity);
+const writtenIn = ({ scribes }: ClusterStatus): readonly Activity[] =>
+  scribes.filter(answered).map(({ history }) => history.activity);
+
+/** `shards` has the status of each shard. Their entries are added up, and the slowest shard gives each latency. */
+export function chartsOf(shards: readonly ClusterStatus[]): Charts {
+  const scribes = shards.flatMap((shard) => shard.scribes);
+  const workers = shards.flatMap((shard) => shard.workers);
+  const written = shards.flatMap(writtenIn);
   const led = workers.map(({ history }) => history.activity);
   const intervalMillis = [...written, ...led][0]?.intervalMillis ?? 0;
   const seconds = intervalMillis / 1000;
   const length = Math.max(0, ...[...written, ...led].map(({ amounts }) => amounts.length));
-  const entries = joined(
-    written.map(({ amounts }) => amounts),
-    (values) => (median(values) ?? 0) / seconds,
-  );
+  const amountsOf = (shard: ClusterStatus): Numbers =>
+    joined(
+      writtenIn(shard).map(({ amounts }) => amounts),
+      median,
+    ).map((amount) => amount ?? 0);
+  const entries = joined(shards.map(amountsOf), (values) => values.reduce((sum, value) => sum + value, 0) / seconds);
   const percentile = (name: string, of: (activity: Activity) => Numbers): Line => ({
     name,
     values: joined(led.map(of), largest),

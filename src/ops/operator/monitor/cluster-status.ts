@@ -1,18 +1,20 @@
 /**
  * Collects the status of every server of a running cluster into one `ClusterStatus`. The caller needs to know only some
  * addresses: the scribes are found through the configuration, and the workers through their links to other servers.
+ * Each shard of a named machine is polled in the same way, and gets a `ClusterStatus` of its own.
  *
  * The other files of this folder present that status:
  * - overview.ts summarizes it for the dashboard and `top`, with the help of charts.ts, timeline.ts and outages.ts.
- * - overview-text.ts and zones-text.ts format the summary as text.
+ * - overview-text.ts, shards-text.ts and zones-text.ts format the summary as text.
  * - check.ts polls for persistent alarms, and report.ts writes them into a file for a bug report.
  */
 import { pause } from '../../../base/clock.ts';
 import type { ErrorCode } from '../../../base/errors.ts';
 import { failureTolerance, isCommitQuorum, isVoter, membersOf } from '../../../core/quorum.ts';
+import { shardsOf } from '../../../core/shards.ts';
 import type { StorageUuid } from '../../../core/types.ts';
 import { hostAndPort, workerAt } from '../../../net/address.ts';
-import { isRefusal } from '../../../net/rpc/connection.ts';
+import { isRefusal } from '../../../net/rpc/server-refusal.ts';
 import {
   ANYBODY,
   askStatusAndClock,
@@ -55,7 +57,9 @@ export interface ClusterStatus {
   readonly leader: string | null;
   /** True if a quorum of scribes answers and has disk space, so that new log entries can be committed. */
   readonly quorum: boolean;
-  /** How many more voters may be lost before writes stop. Negative if too many are lost already. */
+  /**
+   * How many more voters may be lost before writes stop in any shard. Negative if too many are lost already.
+   */
   readonly failureTolerance: number;
   readonly commitIndex: number;
   /** The highest index that any worker has applied; null if no worker has answered. */
@@ -69,6 +73,22 @@ export interface ClusterStatus {
   readonly brokenLinks: readonly BrokenLink[];
   /** The offset of each server's clock from this machine's clock. */
   readonly clocks: readonly ServerClock[];
+  /** The shards of the named machines; absent if there are none. The other fields describe shard 0. */
+  readonly shards?: readonly ShardStatus[];
+}
+
+/** One shard of a named machine. */
+export interface ShardStatus {
+  /** The name by which operators know the shard, such as `billing` or `seats/3`. */
+  readonly label: string;
+  /** The name of the shard's machine. */
+  readonly machine: string;
+  /** The disk space that the shard takes on the scribe where it takes most. */
+  readonly usedBytes: number;
+  /** The disk space that the shard may take on each scribe; null if the machine sets no quota. */
+  readonly quotaBytes: number | null;
+  /** What the servers report about this shard. */
+  readonly status: ClusterStatus;
 }
 
 interface ServerClock extends ClockReading {
@@ -114,10 +134,17 @@ export function countingAmong({ scribes, workers }: Pick<ClusterStatus, 'scribes
 const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>): readonly string[] =>
   [...(leader === null ? [] : [leader]), ...workers].map(({ address }) => address);
 
+/** Each shard takes a connection to each of its servers. Polling all shards at once would flood the servers' ports. */
+const SHARDS_AT_ONCE = 8;
+
+/** Returns how many times longer than a poll of shard 0 alone the poll that gave `status` should be expected to take. */
+export const roundsOf = ({ shards = [] }: ClusterStatus): number =>
+  Math.max(1, Math.ceil(shards.length / SHARDS_AT_ONCE));
+
 /** Polls a cluster, once or repeatedly. Servers are queried in parallel, each with its own timeout. */
 export class ClusterWatch {
   readonly #timeoutMillis: number;
-  /** Requests still in flight, by address. Later polls reuse them, so requests to a hung server do not pile up. */
+  /** Requests in flight, by shard and address. Later polls reuse them, so requests to a hung server do not pile up. */
   readonly #asked = new Map<string, Promise<Answer>>();
   readonly #clocks = new WeakMap<Status, ClockReading>();
   /** The statuses that came from a port that a node's scribe and worker share. */
@@ -128,12 +155,46 @@ export class ClusterWatch {
     this.#timeoutMillis = timeoutMillis;
   }
 
-  /** Queries the given servers, then all further servers that their answers name, and returns the combined status. */
-  async poll({ access = ANYBODY, scribes: listed, workers: named }: ClusterContacts): Promise<ClusterStatus> {
+  /** Returns the status of the cluster with all its shards. If `contacts.access` names a shard, polls only that one. */
+  async poll(contacts: ClusterContacts): Promise<ClusterStatus> {
+    const { access = ANYBODY } = contacts;
+    const cluster = await this.pollShard(contacts);
+    const listed = cluster.configuration === null || access.shard ? [] : shardsOf(cluster.configuration);
+    if (listed.length === 0) return cluster;
+    const scribes = cluster.scribes.map(({ address }) => address);
+    // A server that has not answered for shard 0 is not asked again, or a hung server would delay every round.
+    const silent = new Map(
+      cluster.brokenLinks.flatMap(({ from, address, ...failure }) => (from === null ? [[address, failure]] : [])),
+    );
+    const pollOne = async ({ shard, label, machine }: (typeof listed)[number]): Promise<ShardStatus> => {
+      const status = await this.#pollShard({ access: { ...access, shard }, scribes, workers: [] }, silent);
+      const { name, quotaBytes = null } = machine;
+      return { label, machine: name, usedBytes: usedBytesOf(cluster, shard), quotaBytes, status };
+    };
+    const shards: ShardStatus[] = [];
+    for (let at = 0; at < listed.length; at += SHARDS_AT_ONCE)
+      shards.push(...(await Promise.all(listed.slice(at, at + SHARDS_AT_ONCE).map(pollOne))));
+    const tolerances = shards.map(({ status }) => status.failureTolerance);
+    return { ...cluster, failureTolerance: Math.min(cluster.failureTolerance, ...tolerances), shards };
+  }
+
+  /**
+   * Queries the given servers, then all further servers that their answers name, and returns the combined status. Only
+   * the shard that `contacts.access` names is polled, which is shard 0 by default.
+   */
+  pollShard(contacts: ClusterContacts): Promise<ClusterStatus> {
+    return this.#pollShard(contacts, new Map());
+  }
+
+  /** `silent` has the failures of addresses that need not be asked. */
+  async #pollShard(
+    { access = ANYBODY, scribes: listed, workers: named }: ClusterContacts,
+    silent: ReadonlyMap<string, Answer>,
+  ): Promise<ClusterStatus> {
     const answers = new Map<string, Answer>();
     const ask = async (addresses: readonly string[]): Promise<void> => {
       const others = [...new Set(addresses)].filter((address) => !answers.has(address));
-      const replies = await Promise.all(others.map((address) => this.#ask(address, access)));
+      const replies = await Promise.all(others.map((address) => silent.get(address) ?? this.#ask(address, access)));
       for (const [at, address] of others.entries()) answers.set(address, replies[at] as Answer);
     };
     const statuses = (): (ScribeStatus | WorkerStatus)[] =>
@@ -165,7 +226,8 @@ export class ClusterWatch {
   }
 
   #ask(address: string, access: Access): Promise<Answer> {
-    let asked = this.#asked.get(address);
+    const key = `${access.shard ?? 0} ${address}`;
+    let asked = this.#asked.get(key);
     if (asked === undefined) {
       asked = askStatusAndClock(address, access)
         .then(({ status, clock, sharesPort }) => {
@@ -177,13 +239,19 @@ export class ClusterWatch {
           why: whyNot(hostAndPort(address), error),
           ...(isRefusal(error) && { refusal: error.code }),
         }))
-        .finally(() => this.#asked.delete(address));
-      this.#asked.set(address, asked);
+        .finally(() => this.#asked.delete(key));
+      this.#asked.set(key, asked);
     }
     if (this.#timeoutMillis === Number.POSITIVE_INFINITY) return asked;
     const why = `no answer within ${this.#timeoutMillis} ms`;
     return Promise.race([asked, pause(this.#timeoutMillis).then(() => ({ why }))]);
   }
+}
+
+/** Returns a shard's use of disk space, which each scribe reports in its status for shard 0. */
+function usedBytesOf({ scribes }: ClusterStatus, shard: number): number {
+  const summaries = scribes.filter(answered).flatMap(({ shards }) => (Array.isArray(shards) ? shards : []));
+  return Math.max(0, ...summaries.flatMap((summary) => (summary?.shard === shard ? summary.usedBytes : [])));
 }
 
 /** Returns an error's message without the leading address, because the address is shown next to it anyway. */

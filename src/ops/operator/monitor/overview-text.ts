@@ -9,6 +9,7 @@ import type { Health, StatusTable, StatusTile } from '../../../net/status/servic
 import { describe } from '../health/kinds.ts';
 import type { Charts } from './charts.ts';
 import type { Overview } from './overview.ts';
+import { SHARD_COLUMNS } from './shards-text.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
 import { zoneColumn } from './zones-text.ts';
 
@@ -26,6 +27,8 @@ export interface OverviewText {
   readonly tiles: readonly OverviewTile[];
   /** The scribes, the workers, and then the tables of services. */
   readonly tables: readonly StatusTable[];
+  /** The shards of named machines; absent if the cluster has only shard 0. */
+  readonly shards?: StatusTable;
   readonly charts: Charts;
   readonly events: readonly (TimelineEvent & { readonly ago: string })[];
 }
@@ -33,16 +36,16 @@ export interface OverviewText {
 const NONE = '–';
 const orNone = <T>(value: T | null, format: (value: T) => string): string => (value === null ? NONE : format(value));
 
-function leaderTile({ leader, term }: Overview): OverviewTile {
-  const label = 'Leader';
+function leaderTile({ leader, term, shards }: Overview): OverviewTile {
+  const label = shards.length === 0 ? 'Leader' : 'Leader of shard 0';
   if (leader === null) return { label, value: 'none', note: 'no worker leads', health: 'bad', ageMillis: null };
   const { change } = leader;
   const note = change === null ? `term ${term}` : `for ${formatSpan(change.ageMillis)}`;
   return { label, value: leader.id, note, health: 'good', ageMillis: change?.ageMillis ?? null };
 }
 
-function failoverTile({ lastFailover, knownMillis }: Overview): OverviewTile {
-  const label = 'Last failover';
+function failoverTile({ lastFailover, knownMillis, shards }: Overview): OverviewTile {
+  const label = shards.length === 0 ? 'Last failover' : 'Last failover of shard 0';
   if (lastFailover === null)
     return { label, value: 'none', note: `in the last ${formatSpan(knownMillis)}`, health: 'good', ageMillis: null };
   const { ageMillis } = lastFailover;
@@ -74,6 +77,37 @@ function scribesTile({ scribes }: Overview): OverviewTile {
   return { label, value, note, health, ageMillis: null };
 }
 
+/** Returns a tile that sums up the shards of named machines, or no tile if there are none. */
+function shardsTiles({ shards }: Overview): readonly OverviewTile[] {
+  if (shards.length === 0) return [];
+  const wrong = shards.filter(({ health }) => health !== 'good');
+  const leaders = shards.flatMap(({ leader }) => leader ?? []).toSorted();
+  const counts = [...new Set(leaders)].map((id) => `${id} leads ${leaders.filter((one) => one === id).length}`);
+  return [
+    {
+      label: 'Shards',
+      value:
+        wrong.length === 0 ? `all ${shards.length} well` : `${shards.length - wrong.length} of ${shards.length} well`,
+      note: counts.join(', ') || 'no worker leads',
+      health: wrong.find(({ health }) => health === 'bad')?.health ?? wrong[0]?.health ?? 'good',
+      ageMillis: null,
+    },
+  ];
+}
+
+const shardsTable = ({ shards }: Overview): StatusTable => ({
+  title: 'Shards',
+  head: [...SHARD_COLUMNS, 'writes/s'],
+  rows: shards.map(({ health, why, cells, writesPerSecond }) => ({
+    health,
+    why,
+    cells: [
+      ...cells.map((cell) => (typeof cell === 'number' ? formatCount(cell) : cell)),
+      orNone(writesPerSecond, formatCount),
+    ],
+  })),
+});
+
 function writesTiles({ writes, batchesInFlight, maxBatchesInFlight, sessions }: Overview): readonly OverviewTile[] {
   const plain = { health: 'good', ageMillis: null } as const;
   return [
@@ -100,7 +134,8 @@ function writesTiles({ writes, batchesInFlight, maxBatchesInFlight, sessions }: 
  * row in the table shows them.
  */
 function summaryOf(alarm: Alarm): string {
-  const { subject, server, state, code } = alarm;
+  const { subject, server, state, code, shard } = alarm;
+  if (shard !== undefined) return `shard ${shard}: ${code}`;
   if (server !== undefined) return `${server}: ${state ?? code}`;
   return subject === CLUSTER ? describe(alarm) : `${subject}: ${describe(alarm)}`;
 }
@@ -117,6 +152,7 @@ export function describeOverview(overview: Overview): OverviewText {
       failoverTile(overview),
       ...outageTiles(overview),
       scribesTile(overview),
+      ...shardsTiles(overview),
       ...writesTiles(overview),
       ...services.tiles.map((tile) => ({ ...tile, ageMillis: null })),
     ],
@@ -181,6 +217,7 @@ export function describeOverview(overview: Overview): OverviewText {
       },
       ...services.tables,
     ],
+    ...(overview.shards.length > 0 && { shards: shardsTable(overview) }),
     charts,
     events: events.map((event) => ({ ...event, ago: formatSpan(event.ageMillis) })),
   };

@@ -20,9 +20,10 @@ import { describe } from '../health/kinds.ts';
 import { followerOf } from '../health/scribes.ts';
 import { describeServices, type ServiceTexts } from '../health/services.ts';
 import { type Charts, chartsOf } from './charts.ts';
-import { answered, type ClusterStatus, type ScribeReport } from './cluster-status.ts';
+import { answered, type ClusterStatus, type ScribeReport, type ShardStatus } from './cluster-status.ts';
 import { outagesOf } from './outages.ts';
-import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from './timeline.ts';
+import { type ShardRow, shardRow } from './shards-text.ts';
+import { type LeaderChange, leaderChanges, mergedTimelines, type TimelineEvent, timelineOf } from './timeline.ts';
 
 /** A row in the table of scribes. All measurements are null if the scribe has not answered. */
 interface ScribeRow {
@@ -77,13 +78,15 @@ export interface Overview {
   readonly lastFailover: LeaderChange | null;
   /** How far back the servers' histories reach: the uptime of the longest-running server. */
   readonly knownMillis: number;
-  /** The leader's recent entries per second, and its commit latency; null without a leader. */
+  /** The recent entries per second of all shards, and the commit latency of the slowest; null without any leader. */
   readonly writes: { readonly perSecond: number; readonly p50Micros: number; readonly p99Micros: number } | null;
   readonly batchesInFlight: number;
   readonly maxBatchesInFlight: number;
   readonly sessions: number;
   readonly scribes: readonly ScribeRow[];
   readonly workers: readonly WorkerRow[];
+  /** The shards of named machines, with their recent entries per second. Empty if the cluster has only shard 0. */
+  readonly shards: readonly (ShardRow & { readonly writesPerSecond: number | null })[];
   readonly services: ServiceTexts;
   readonly charts: Charts;
   /** The cluster's timeline, newest event first. */
@@ -166,19 +169,39 @@ const workerRow = (server: WorkerStatus, alarms: readonly Alarm[], leader: Worke
 const isFailover = ({ from, how, gapMillis }: LeaderChange): boolean =>
   from !== null && (how === 'elected' || (how === 'unknown' && gapMillis !== null));
 
+/** Returns the leader's recent activity, or nothing if there is no leader. */
+function activityOf({ workers }: ClusterStatus): Activity[] {
+  const leader = leaderAmong(workers);
+  return leader === null ? [] : [leader.history.activity];
+}
+
+/** Returns the changes of leader in a shard of a named machine, as events of the cluster's timeline. */
+function leaderEventsOf({ label, status }: ShardStatus): readonly TimelineEvent[] {
+  return timelineOf(historiesOf(status), [])
+    .filter(({ kind }) => kind === 'leader')
+    .map((event) => ({ ...event, text: `shard ${label}: ${event.text}`, label }));
+}
+
+const historiesOf = ({ scribes, workers }: ClusterStatus) => [
+  ...scribes.filter(answered).map(({ scribeId, history }) => ({ by: scribeId, events: history.events })),
+  ...workers.map(({ workerId, history }) => ({ by: workerId, events: history.events })),
+];
+
 export function overviewOf(status: ClusterStatus): Overview {
   const reports = status.scribes.filter(answered);
   const leader = leaderAmong(status.workers);
   const alarms = checkHealth({ cluster: status });
   const scribes = status.scribes.map((server) => scribeRow(server, alarms, leader));
   const workers = status.workers.map((server) => workerRow(server, alarms, leader));
-  const histories = [
-    ...reports.map(({ scribeId, history }) => ({ by: scribeId, events: history.events })),
-    ...status.workers.map(({ workerId, history }) => ({ by: workerId, events: history.events })),
-  ];
+  const histories = historiesOf(status);
   const changes = leaderChanges(histories);
   const scribeIds = scribes.map(({ id }) => id);
-  const activity = leader?.history.activity ?? null;
+  const { shards = [] } = status;
+  const logs = [status, ...shards.map((shard) => shard.status)];
+  const activities = logs.flatMap(activityOf);
+  const leaders = logs.flatMap((log) => leaderAmong(log.workers) ?? []);
+  const sum = (of: (leader: WorkerStatus) => number): number => leaders.reduce((total, one) => total + of(one), 0);
+  const events = timelineOf(histories, outagesOf(status.workers, scribeIds, changes));
   return {
     clusterId: status.clusterId ?? 'unknown',
     health: healthOf(alarms),
@@ -193,20 +216,24 @@ export function overviewOf(status: ClusterStatus): Overview {
     lastFailover: changes.find(isFailover) ?? null,
     knownMillis: Math.max(0, ...[...reports, ...status.workers].map(({ history }) => history.runsMillis)),
     writes:
-      activity === null
+      activities.length === 0
         ? null
         : {
-            perSecond: perSecond(activity),
-            p50Micros: median(recent(activity.p50Micros)) ?? 0,
-            p99Micros: Math.max(0, ...recent(activity.p99Micros)),
+            perSecond: sum(({ history }) => perSecond(history.activity)),
+            p50Micros: Math.max(...activities.map(({ p50Micros }) => median(recent(p50Micros)) ?? 0)),
+            p99Micros: Math.max(0, ...activities.flatMap(({ p99Micros }) => recent(p99Micros))),
           },
-    batchesInFlight: leader?.batchesInFlight ?? 0,
-    maxBatchesInFlight: leader?.maxBatchesInFlight ?? 0,
-    sessions: leader?.sessions ?? 0,
+    batchesInFlight: sum(({ batchesInFlight }) => batchesInFlight),
+    maxBatchesInFlight: sum(({ maxBatchesInFlight }) => maxBatchesInFlight),
+    sessions: sum(({ sessions }) => sessions),
     scribes,
     workers,
+    shards: shards.map((shard) => ({
+      ...shardRow(shard, alarms),
+      writesPerSecond: activityOf(shard.status).map(perSecond)[0] ?? null,
+    })),
     services: describeServices(status.workers),
-    charts: chartsOf(status.scribes, status.workers),
-    events: timelineOf(histories, outagesOf(status.workers, scribeIds, changes)),
+    charts: chartsOf(logs),
+    events: mergedTimelines([events, ...shards.map(leaderEventsOf)]),
   };
 }

@@ -9,12 +9,14 @@
 
 import { systemClock } from '../../../base/clock.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
+import { boundsOf } from '../../../net/status/service-checks.ts';
 import { statsOf, TOP_LEVEL_STATS } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { ClusterFile } from '../files/cluster-file.ts';
 import { createFile } from '../files/directories.ts';
 import { codeOf } from '../health/facts.ts';
 import type { Verdict } from './check.ts';
+import type { ClusterStatus } from './cluster-status.ts';
 
 const codeOnly = (error: string | null): string | null => (error === null ? null : codeOf(error));
 
@@ -36,11 +38,19 @@ function withoutUserData(worker: WorkerStatus): object {
     services: numbersIn(worker.services),
     machineSettings: undefined, // user data; the hash in `code` still shows whether all workers have the same settings
     alarms: undefined, // `writeReport` lists all alarms separately, with their error texts removed
+    bounds: boundsOf(worker).map(({ name, used, limit }) => ({ name, used, limit })), // `fullest` may name a log
     notReady: codeOnly(notReady),
     snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
     deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },
   };
 }
+
+const reportOf = (cluster: ClusterStatus): object => ({
+  ...cluster,
+  scribes: cluster.scribes.map((scribe) => ({ ...scribe, alarms: undefined })),
+  workers: cluster.workers.map(withoutUserData),
+  shards: cluster.shards?.map((shard) => ({ ...shard, status: reportOf(shard.status) })),
+});
 
 /**
  * Writes the report to `path`. Rejects if `path` already exists or cannot be created.
@@ -57,11 +67,7 @@ export async function writeReport(path: string, verdict: Verdict, file: ClusterF
     alarms: alarms.map(({ detail: _, ...alarm }) => alarm),
     unknown,
     diskTimes,
-    cluster: {
-      ...cluster,
-      scribes: cluster.scribes.map((scribe) => ({ ...scribe, alarms: undefined })),
-      workers: cluster.workers.map(withoutUserData),
-    },
+    cluster: reportOf(cluster),
     clusterFile: file,
   };
   await createFile(path, `${JSON.stringify(report, null, 2)}\n`);

@@ -147,8 +147,15 @@ export function timelineOf(
     ...outages,
     ...joinReports(of('snapshot', 'fault')),
   ];
-  return events.toSorted((one, other) => one.ageMillis - other.ageMillis).slice(0, MAX_EVENTS);
+  return mergedTimelines([events]);
 }
+
+/** Merges lists of events into one timeline with the newest events, newest first. */
+export const mergedTimelines = (lists: readonly (readonly TimelineEvent[])[]): readonly TimelineEvent[] =>
+  lists
+    .flat()
+    .toSorted((one, other) => one.ageMillis - other.ageMillis)
+    .slice(0, MAX_EVENTS);
 
 /** The loss or the return of the links between `server` and `others`. */
 interface LinkEvent {

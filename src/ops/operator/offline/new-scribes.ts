@@ -5,7 +5,6 @@
 import type { Batch, ScribeId } from '../../../core/types.ts';
 import type { StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
 import { Journal } from '../../../storage/journal.ts';
-import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { assertFinished, markUnfinished } from '../../../storage/unfinished-restore.ts';
 import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
 import type { DataBlobSource } from '../../../wire/data-blob.ts';
@@ -71,10 +70,19 @@ export class NewScribes {
     }
   }
 
+  /** Calls `fill` to write the log and the blobs of another shard, and resolves when they are durable. */
+  async inShard<T>(shard: number, fill: (scribes: NewScribes) => Promise<T>): Promise<T> {
+    await this.#sync();
+    const scribes = new NewScribes(this.#journals.map((journal) => journal.forShard(shard)));
+    const filled = await fill(scribes);
+    await scribes.#sync();
+    return filled;
+  }
+
   /** Saves `term` as each scribe's current term. Call this before appending entries of that term. */
   enterTerm(term: number): void {
-    this.#writeSequences = this.#journals.map(({ journal }) =>
-      journal.saveHardState(CLUSTER_SUBLOG, { term, votedFor: null }),
+    this.#writeSequences = this.#journals.map(({ journal, shard }) =>
+      journal.saveHardState(shard, { term, votedFor: null }),
     );
   }
 
@@ -99,7 +107,7 @@ export class NewScribes {
 
   async append(batches: Iterable<Batch>): Promise<void> {
     for (const { bytes } of batches) {
-      this.#writeSequences = this.#journals.map(({ journal }) => journal.append(bytes));
+      this.#writeSequences = this.#journals.map(({ journal, shard }) => journal.append(bytes, shard));
       this.#unsynced.bytes += bytes.length;
       if (++this.#unsynced.batches >= MAX_UNSYNCED.batches || this.#unsynced.bytes >= MAX_UNSYNCED.bytes)
         await this.#sync();

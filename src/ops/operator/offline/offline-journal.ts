@@ -1,7 +1,8 @@
-/** Opens the journal (the log storage) of a scribe that is not running, to read or write its log. */
+/** Opens the journal (the log storage) of a scribe that is not running, to read or write a shard's log. */
 
 import { systemClock } from '../../../base/clock.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
+import { manifestFor } from '../../../net/rpc/snapshots.ts';
 import { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { Journal } from '../../../storage/journal.ts';
@@ -19,10 +20,13 @@ import { descriptorOf, type Label, type ObjectKind, type Totals } from '../../..
 export class OfflineJournal {
   readonly journal: Journal;
   readonly directory: string;
+  /** The shard whose log and blobs the methods use. */
+  readonly shard: number;
   readonly #progress: Progress;
   #objects: Promise<ObjectStore> | undefined;
 
-  private constructor(journal: Journal, directory: string, progress: Progress) {
+  private constructor(journal: Journal, directory: string, progress: Progress, shard = CLUSTER_SUBLOG) {
+    this.shard = shard;
     this.journal = journal;
     this.directory = directory;
     this.#progress = progress;
@@ -55,6 +59,16 @@ export class OfflineJournal {
     }
   }
 
+  /** Returns the same open journal, for the log and the blobs of another shard. */
+  forShard(shard: number): OfflineJournal {
+    return shard === this.shard ? this : new OfflineJournal(this.journal, this.directory, this.#progress, shard);
+  }
+
+  /** Returns this journal once for each shard that has a log in it, beginning with shard 0. */
+  allShards(): OfflineJournal[] {
+    return [...new Set([CLUSTER_SUBLOG, ...this.journal.sublogs()])].map((shard) => this.forShard(shard));
+  }
+
   /** Resolves when all writes up to this write sequence number are durable. Rejects if the journal has failed. */
   durable(writeSequence: number): Promise<void> {
     return this.#progress.reach(writeSequence);
@@ -63,15 +77,19 @@ export class OfflineJournal {
   /**
    * Stores a snapshot, marked as verified, and makes the log begin after it. Resolves when both are durable. Rejects
    * with BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED, or with an error from reading `blocks`.
+   *
+   * A chunked snapshot is stored as one blob, which leaves the dead pieces in its chunks behind.
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
     const verification = { verifiedMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
-    await this.#store('snapshot', checkedBlocks(snapshot, 'the snapshot', blocks()), (totals) => ({
-      descriptor: descriptorOf({ ...snapshot, ...totals }),
+    // The digest of a chunked snapshot is that of its index. The source compares each piece with its hash in the index.
+    const checked = snapshot.chunked === undefined ? checkedBlocks(snapshot, 'the snapshot', blocks()) : blocks();
+    await this.#store('snapshot', checked, (totals) => ({
+      descriptor: descriptorOf(manifestFor(snapshot, totals)),
       verification,
     }));
     const { index, term } = snapshot.id;
-    await this.durable(this.journal.truncatePrefix(CLUSTER_SUBLOG, index, term));
+    await this.durable(this.journal.truncatePrefix(this.shard, index, term));
   }
 
   /** Resolves when the bundle is durable. Rejects with BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED. */
@@ -82,9 +100,11 @@ export class OfflineJournal {
     }));
   }
 
-  /** Returns the directory's store of snapshots and bundles. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
+  /** Returns the shard's store of snapshots and bundles. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
   objects(): Promise<ObjectStore> {
-    this.#objects ??= BlobFiles.open(this.directory, this.journal.identity.clusterId).then(ObjectStore.open);
+    this.#objects ??= BlobFiles.open(this.directory, this.journal.identity.clusterId, this.shard).then(
+      ObjectStore.open,
+    );
     return this.#objects;
   }
 

@@ -1,11 +1,12 @@
 /**
- * A read-only view of the directory of a scribe that is not running. It shows the log, snapshots, bundles and data
- * blobs as the scribe would find them at its next start. Unsafe recovery reads the surviving disks through this class.
+ * A read-only view of the directory of a scribe that is not running. It shows one shard's log, snapshots, bundles and
+ * data blobs as the scribe would find them at its next start. Unsafe recovery reads the surviving disks through this class.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { EntryId } from '../../../core/types.ts';
 import { type BlobSource, ownDisk } from '../../../net/rpc/blobs.ts';
+import { chunksOn, loadIndex } from '../../../net/rpc/chunks.ts';
 import { blocksOf } from '../../../net/rpc/objects.ts';
 import { bulkAt } from '../../../node/scribe/blobs/bulk-scanner.ts';
 import { JournalStore } from '../../../node/scribe/log-store.ts';
@@ -13,8 +14,8 @@ import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore, StoredObject } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import type { JournalIdentity, SublogState } from '../../../storage/journal-types.ts';
-import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { type SnapshotSource, WrongHash } from '../../../wire/checked-blocks.ts';
+import { joinChunks } from '../../../wire/chunked-snapshot.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { OfflineJournal } from './offline-journal.ts';
 
@@ -28,7 +29,7 @@ export class StoppedScribe {
     this.directory = opened.directory;
     this.#opened = opened;
     this.#objects = objects;
-    this.log = logAfter(opened.journal.sublog(CLUSTER_SUBLOG), this.snapshots[0]?.snapshot);
+    this.log = logAfter(opened.journal.sublog(opened.shard), this.snapshots[0]?.snapshot);
   }
 
   /**
@@ -44,7 +45,7 @@ export class StoppedScribe {
 
   /** The ranges of log entries that are known to be unreadable on this disk. */
   get damage(): readonly { readonly from: number; readonly to: number }[] {
-    return this.#opened.journal.damage().filter(({ sublog }) => sublog === CLUSTER_SUBLOG);
+    return this.#opened.journal.damage().filter(({ sublog }) => sublog === this.#opened.shard);
   }
 
   /** The verified snapshots on this disk that have no known damage, newest first. */
@@ -86,7 +87,7 @@ export class StoppedScribe {
    */
   async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const { files } = this.#objects;
-    const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
+    const entries = new JournalStore(this.#opened.journal, this.#opened.shard);
     const own = entries.state();
     const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
     // Given a surviving entry, returns an index up to which this log survives too, or 0 if none is known.
@@ -112,7 +113,7 @@ export class StoppedScribe {
    * CORRUPT or IO_ERROR.
    */
   read(index: number, maxBytes: number): Promise<Uint8Array> {
-    return this.#opened.journal.read(CLUSTER_SUBLOG, index, maxBytes);
+    return this.#opened.journal.readUnstamped(this.#opened.shard, index, maxBytes);
   }
 
   #sources(objects: readonly StoredObject[], others: readonly StoppedScribe[]): readonly SnapshotSource[] {
@@ -128,7 +129,10 @@ export class StoppedScribe {
 
   async *#blocks(object: StoredObject, others: readonly StoppedScribe[]): AsyncGenerator<Uint8Array, void> {
     const disks = [...new Set([this, ...others])].map((scribe) => ownDisk(scribe.directory, scribe.#objects.files));
-    yield* blocksOf(disks.length === 1 ? disks : await trustedOf(disks, object), object.id, object.descriptor);
+    const trusted = disks.length === 1 ? disks : await trustedOf(disks, object);
+    const { id, descriptor, snapshot } = object;
+    if (snapshot?.chunked === undefined) yield* blocksOf(trusted, id, descriptor);
+    else yield* joinChunks(snapshot, await loadIndex(trusted, snapshot), chunksOn(disks));
   }
 }
 

@@ -102,7 +102,7 @@ async function isReadable({ blocks }: SnapshotSource): Promise<boolean> {
     for await (const _ of blocks());
     return true;
   } catch (error) {
-    if (isCorrupt(error) || (isScriptoriumError(error) && error.code === 'BAD_SNAPSHOT')) return false;
+    if (isScriptoriumError(error) && ['CORRUPT', 'BAD_SNAPSHOT', 'RANGE_GONE'].includes(error.code)) return false;
     throw error;
   }
 }

@@ -21,6 +21,7 @@ import { signCode } from '../../../net/tls/code-signature.ts';
 import type { CertificateRequest, CertificateWithKey } from '../../../net/tls/issue.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from '../../../net/tls/signatures.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
+import { syncFile } from '../../../storage/sync-file.ts';
 import { createDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
 
 const AUTHORITY_DAYS = 3650;
@@ -263,7 +264,7 @@ async function appendSynced(path: string, text: string): Promise<void> {
     const file = await open(path, 'a');
     try {
       await file.appendFile(`${text.trimEnd()}\n`);
-      await file.sync();
+      await syncFile(file);
     } finally {
       await file.close();
     }

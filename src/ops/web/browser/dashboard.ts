@@ -30,7 +30,7 @@ function timeOf(ageMillis: number): string {
 
 function tileOf({ label, value, note, health, ageMillis }: DashboardData['tiles'][number]): HTMLElement {
   const time = ageMillis === null ? null : timeOf(ageMillis);
-  const when = time === null ? '' : label === 'Leader' ? `since ${time}, ` : `at ${time}: `;
+  const when = time === null ? '' : label.startsWith('Leader') ? `since ${time}, ` : `at ${time}: `;
   const parts = [
     element('div', 'note', label),
     element('div', 'value', unbroken(value)),
@@ -114,9 +114,11 @@ function drawChart(id: string, unit: string, lines: readonly Line[], intervalMil
 
 function draw(): void {
   if (shown === null) return;
-  const { clusterId, tiles, tables, events, charts } = shown;
+  const { clusterId, tiles, tables, shards, events, charts } = shown;
   byId('cluster').textContent = `cluster ${clusterId}, ${timeOf(0)}`;
   byId('tiles').replaceChildren(...tiles.map(tileOf));
+  byId('machines').hidden = shards === undefined;
+  byId('shards').replaceChildren(...(shards === undefined ? [] : rowsOf(shards)));
   byId('scribes').replaceChildren(...rowsOf(tables[0]!));
   byId('workers').replaceChildren(...rowsOf(tables[1]!));
   byId('services').replaceChildren(...tables.slice(2).map(sectionOf));

@@ -76,6 +76,8 @@ export interface DashboardData {
     readonly head: readonly string[];
     readonly rows: readonly { readonly health: string; readonly cells: readonly string[]; readonly why: string }[];
   }[];
+  /** Absent if the cluster has no named machines. */
+  readonly shards?: DashboardData['tables'][number];
   readonly charts: Record<'throughput' | 'commits' | 'scribes', readonly Line[]> & { intervalMillis: number };
   readonly events: readonly (Record<'kind' | 'ago' | 'text' | 'label', string> & {
     ageMillis: number;

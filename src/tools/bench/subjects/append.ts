@@ -1,5 +1,6 @@
 /** A benchmark subject that proposes commands to a cluster, through a client or through a worker in this process. */
 
+import { sum } from '../../../base/statistics.ts';
 import { committedCommands } from '../../../ops/operator/control/committed-commands.ts';
 import { readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { commandTarget } from '../../load/command-target.ts';
@@ -27,15 +28,26 @@ export interface AppendOptions {
 
 export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions): Subject {
   const { service, local } = cluster;
-  const written = new Written();
+  const shards = Array.from(cluster.shards ?? [[0, service] as const], ([shard, own]) => ({
+    shard,
+    service: own,
+    written: new Written(),
+  }));
   return {
     mode,
     system: cluster,
     target({ batch, valueBytes, entropy }: Calls) {
       const command =
         prefix === null ? appendWorkload(valueBytes, entropy) : keyValueWorkload(valueBytes, prefix, { entropy });
-      const onAcknowledged = written.begin(command);
-      return commandTarget({ service, command, batch, ...(verify ? { onAcknowledged } : {}) });
+      const records = shards.map(({ written }) => written.begin(command));
+      // The calls go to the shards in turn, so a call's shard follows from the number of its first command.
+      const positionOf = (first: number): number => Math.floor(first / batch) % shards.length;
+      return commandTarget({
+        service: (first) => shards[positionOf(first)]!.service,
+        command,
+        batch,
+        ...(verify && { onAcknowledged: (index, first, count) => records[positionOf(first)]!(index, first, count) }),
+      });
     },
     ...(local !== null && {
       async *follow(signal: AbortSignal) {
@@ -45,11 +57,21 @@ export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions):
     }),
     async readBack() {
       if (!verify || local === null) return null;
-      return written.acknowledgements.readBack(await readClusterFile(local.clusterFile), written.command);
+      const file = await readClusterFile(local.clusterFile);
+      const all = await Promise.all(
+        shards.map(({ shard, written }) => written.acknowledgements.readBack(file, written.command, shard)),
+      );
+      const total = (field: 'acknowledged' | 'found' | 'inSnapshot'): number => sum(all.map((one) => one[field]));
+      return {
+        of: 'entries',
+        acknowledged: total('acknowledged'),
+        found: total('found'),
+        inSnapshot: total('inSnapshot'),
+      };
     },
     async close() {
       try {
-        if (local === null && prefix !== null && written.loads > 0)
+        if (local === null && prefix !== null && shards[0]!.written.loads > 0)
           await service.propose(removalOf(prefix), { evenIfFull: true });
       } finally {
         await cluster.close();

@@ -15,31 +15,39 @@ import { until } from '../../cluster/until.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 
 /**
- * Runs the copy until its worker raises the alarm `other-history`, which says that the archive belongs to another
+ * Runs the copy until each shard raises the alarm `other-history`, which says that the archive belongs to another
  * cluster. Then removes the copy.
  */
 export async function runCopy(cluster: Cluster): Promise<void> {
   const scratch = scratchDirectory();
   const copy = await layOut(cluster, scratch.path);
-  const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
     // Wait until the original has archived an entry that the copy lacks. Without such an entry, the copy looks like a
     // cluster that has moved, and may rightly take over the archive. The original may not have archived one yet,
     // because `copyDisks` can cause an election or stall the archive's disk.
-    await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
+    await cluster.inEachShard(async () => {
+      // Beside other shards, shard 0 gets no new entries. Its leader must defend its archive with the writer lock alone.
+      const awaitedEntries = cluster.shards.includes(cluster.shard) ? 1 : 0;
+      await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + awaitedEntries);
+    }, cluster.allShards);
     await copy.startAll();
-    await until('the copy to keep out of the archive', async () =>
-      (await copy.workerStatus(id))?.alarms?.find(({ code }) => code === 'other-history'),
-    ).catch(async (cause: Error) => {
-      const status = await copy.workerStatus(id);
-      const alarms = status?.alarms?.map(({ code }) => code).join(', ') || 'no alarm';
-      throw new Error(`${cause.message}; its worker is ${status?.role ?? 'down'}, with ${alarms}`, { cause });
-    });
+    await copy.inEachShard(() => untilKeptOut(copy), copy.allShards);
   } finally {
     await Promise.all([...copy.processes.values()].map((server) => server.killHard()));
     scratch.remove();
   }
+}
+
+async function untilKeptOut(copy: LocalCluster): Promise<void> {
+  const { id } = copy.workers[0]!;
+  await until('the copy to keep out of the archive', async () =>
+    (await copy.workerStatus(id))?.alarms?.find(({ code }) => code === 'other-history'),
+  ).catch(async (cause: Error) => {
+    const status = await copy.workerStatus(id);
+    const alarms = status?.alarms?.map(({ code }) => code).join(', ') || 'no alarm';
+    throw new Error(`${cause.message}; its worker is ${status?.role ?? 'down'}, with ${alarms}`, { cause });
+  });
 }
 
 /**

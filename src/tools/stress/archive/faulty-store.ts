@@ -73,16 +73,17 @@ export class FaultyStore {
    * Applies `fault` to some objects, and resolves with a description of the damage, for the report:
    * - Permanently, to one recent archive segment and to one object of the newest snapshot.
    * - Temporarily, to some data blobs. Permanent damage could destroy the only copy of a cold data blob.
+   * @param prefix The folder of one shard's objects, within the archive.
    * @param during Runs while the data blobs are damaged. Must resolve with its own duration, as text.
    */
-  async damage(clusterId: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
+  async damage(prefix: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
     const hurt = (path: string): Victim => {
       const before = readFileSync(path);
       const after = STORE_FAULTS[fault](before, random);
       this.#replace(path, after);
       return { path, before, after };
     };
-    const recent = (kind: keyof typeof RECENT): string[] => this.#recent(join(clusterId, FOLDERS[kind]), RECENT[kind]);
+    const recent = (kind: keyof typeof RECENT): string[] => this.#recent(join(prefix, FOLDERS[kind]), RECENT[kind]);
     await until('an archived piece of the log', () => recent('segments')[0]);
     const ofSnapshot = recent(random.pick(['snapshots', 'parts'] as const));
     this.#forGood.push(...[random.pick(recent('segments')), ...ofSnapshot].map(hurt));

@@ -1,5 +1,6 @@
 /** The last check of a stress run with an archive: restores a new cluster from the archive alone. */
 import { logsStats } from '../../../apps/logs/server/status.ts';
+import { sum } from '../../../base/statistics.ts';
 import { ANYBODY } from '../../../net/rpc/status-queries.ts';
 import { Cluster, type ClusterOptions } from '../../cluster/cluster.ts';
 import { scriptorium } from '../../cluster/command.ts';
@@ -19,13 +20,18 @@ export async function checkRestore(
   options: ClusterOptions,
   check: (restored: Servers) => Promise<void>,
 ): Promise<Stats> {
-  const before = await leaderStatus(cluster);
-  await archivedThrough(cluster, before.commitIndex);
+  const before = await cluster.inEachShard(async () => {
+    const status = await leaderStatus(cluster);
+    await archivedThrough(cluster, status.commitIndex);
+    return status;
+  }, cluster.allShards);
   const { damaged, repaired } = store.counts;
   // `store` has damaged some of the archive's objects on purpose. The leader repairs them only slowly, so repair the
   // remaining ones now. An object cannot be repaired if the scribes have dropped its data. But such an object precedes
   // the newest snapshot, so the restore does not need it.
-  const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
+  const verified = await cluster.inEachShard(() =>
+    scriptorium('archive', 'verify', '--repair', ...cluster.shardFlags, '--cluster', cluster.clusterFile),
+  );
   const restored = await Cluster.create({
     ...options,
     scribes: 1,
@@ -33,12 +39,13 @@ export async function checkRestore(
     restore: ['--from', store.url],
     logPrefix: 'restored-',
   }).catch((cause: Error) => {
-    const message = `the archive cannot be restored: ${cause.message}\n${verified.stdout}${verified.stderr}`;
+    const message = `the archive cannot be restored: ${cause.message}\n${verified.map(({ stdout, stderr }) => stdout + stderr).join('')}`;
     throw /\b(CORRUPT|RANGE_GONE|BAD_SNAPSHOT):/.test(cause.message) ? new WrongAnswer(message) : new Error(message);
   });
   try {
     await restored.startAll();
-    const { address, http } = await restored.leader();
+    const [leader] = await restored.inEachShard(() => restored.leader());
+    const { address, http } = leader!;
     await check({ workers: [address], http: [http], access: ANYBODY, tls: undefined });
   } catch (error) {
     (error as Error).message = `in the restored cluster: ${(error as Error).message}`;
@@ -46,12 +53,14 @@ export async function checkRestore(
   } finally {
     await restored.end();
   }
-  const storage = logsStats(before)?.storage;
+  const coldBytes = before
+    .flatMap((status) => logsStats(status)?.storage ?? [])
+    .map((storage) => storage.coldBytes ?? 0);
   return {
     'archive: objects harmed for good': damaged, // do not rename this key: stored reports use it
     'archive: repaired by the leader': repaired,
     'archive: repaired by `archive verify`': store.counts.repaired - repaired,
-    ...(storage && { 'archive: bytes of cold records in the end': storage.coldBytes ?? 0 }),
-    'archive: entries restored, at least': before.commitIndex,
+    ...(coldBytes.length > 0 && { 'archive: bytes of cold records in the end': sum(coldBytes) }),
+    'archive: entries restored, at least': sum(before.map(({ commitIndex }) => commitIndex)),
   };
 }

@@ -4,7 +4,11 @@
  * one of two ways:
  * - its last delivery is acknowledged;
  * - it becomes a dead letter, after a handler has seen it.
+ *
+ * A job may be delivered more than `maxDeliveries` times, because a shared delivery that ends in silence does not count.
+ * But it never fails more often than that, and it never becomes a dead letter through a shared silence.
  */
+import { MAX_SILENCES } from '../../../apps/logs/format/groups.ts';
 import { WrongAnswer } from '../answers.ts';
 
 interface Delivery {
@@ -16,10 +20,16 @@ interface Delivery {
 interface Job {
   /** Maps the number of each delivery that a consumer has received to the logical time of its arrival. */
   readonly received: Map<number, number>;
+  /** The numbers of the deliveries that came in a batch with other jobs, and that their consumer has not released. */
+  readonly excusable: Set<number>;
+  /** The numbers of the deliveries whose release the group has accepted. */
+  readonly failed: Set<number>;
   /** How the job ended, with which delivery, and at which logical time. Null until the job is known to have ended. */
   end: { readonly how: 'acknowledged' | 'a dead letter'; readonly deliveries: number; readonly at: number } | null;
   /** True if a consumer has sent an acknowledgement whose outcome is unknown. */
   mayBeAcknowledged: boolean;
+  /** True if a handler has got a delivery that `received` no longer lists. */
+  wasGivenBack: boolean;
 }
 
 const hasEnded = (job: Job | undefined): boolean => job !== undefined && (job.end !== null || job.mayBeAcknowledged);
@@ -46,6 +56,7 @@ export class GroupChecker {
       let newest = 0;
       for (const { index, deliveries } of jobs) {
         this.#deliver(index, deliveries, began);
+        if (jobs.length > 1) this.#job(index).excusable.add(deliveries);
         if (deliveries > 1) continue;
         if (index <= newest) fail(index, `out of order: it was first delivered after job ${newest}`);
         newest = index;
@@ -56,6 +67,23 @@ export class GroupChecker {
   /** Records that `ConsumerGroup.work` has passed a job to its handler. It is unknown when `work` asked for the job. */
   handled({ index, deliveries }: Delivery): void {
     this.#deliver(index, deliveries, 0);
+  }
+
+  /** Records that a stop has cut a delivery short. The group does not count it, so its number may come again. */
+  givenBack({ index, deliveries }: Delivery): void {
+    const job = this.#job(index);
+    job.received.delete(deliveries);
+    job.wasGivenBack = true;
+  }
+
+  /** Call this before a consumer releases a job. Then call the returned function if the group accepts the release. */
+  beginRelease({ index, deliveries }: Delivery): () => void {
+    const { excusable, failed } = this.#job(index);
+    excusable.delete(deliveries);
+    return () => {
+      if (failed.add(deliveries).size > this.#maxDeliveries)
+        fail(index, `doubled: failure ${failed.size} of ${this.#maxDeliveries}`);
+    };
   }
 
   /** Records an acknowledgement that the group has accepted. */
@@ -70,8 +98,10 @@ export class GroupChecker {
 
   deadLetter({ index, deliveries }: Delivery): void {
     if (deliveries < this.#maxDeliveries) fail(index, `lost: a dead letter after ${deliveries} deliveries`);
-    if (index > this.#forgotten && this.#job(index).received.size === 0)
+    const { received, excusable, wasGivenBack } = this.#job(index);
+    if (index > this.#forgotten && received.size === 0 && !wasGivenBack)
       fail(index, 'lost: a dead letter that no handler has seen');
+    if (excusable.has(deliveries)) fail(index, 'lost: a dead letter for a silence that another job may have caused');
     this.#end('a dead letter', { index, deliveries });
   }
 
@@ -101,7 +131,8 @@ export class GroupChecker {
    */
   #deliver(index: number, number: number, began: number): void {
     const { received, end } = this.#job(index);
-    if (number > this.#maxDeliveries) fail(index, `doubled: delivery ${number} of ${this.#maxDeliveries}`);
+    const most = this.#maxDeliveries * (MAX_SILENCES + 1);
+    if (number > most) fail(index, `doubled: delivery ${number} of at most ${most}`);
     if (received.has(number)) fail(index, `doubled: two consumers got delivery ${number}`);
     if (end !== null && (end.at < began || end.deliveries < number))
       fail(index, `doubled: delivered after it was ${end.how}`);
@@ -119,7 +150,14 @@ export class GroupChecker {
   }
 
   #job(index: number): Job {
-    const job = this.#jobs.get(index) ?? { received: new Map(), end: null, mayBeAcknowledged: false };
+    const job = this.#jobs.get(index) ?? {
+      received: new Map(),
+      excusable: new Set(),
+      failed: new Set(),
+      end: null,
+      mayBeAcknowledged: false,
+      wasGivenBack: false,
+    };
     if (index > this.#forgotten) this.#jobs.set(index, job);
     return job;
   }

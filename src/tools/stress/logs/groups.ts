@@ -1,8 +1,9 @@
 /**
  * The stress workload for consumer groups. One producer appends jobs to a named log, and the consumers of one group
  * process them. Half of the consumers call `group.receive`, and then acknowledge, extend, release or abandon each job.
- * The other half pass a handler to `group.work`, and are repeatedly stopped and restarted. Some jobs always fail, and
- * so become dead letters. Finished jobs are trimmed from the log. group-checker.ts checks what the consumers observe.
+ * The other half pass a handler to `group.work`, and are repeatedly stopped and restarted. Their slow handlers give up
+ * when their signal is aborted. Some jobs always fail, and so become dead letters. Finished jobs are trimmed from the
+ * log. group-checker.ts checks what the consumers observe.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ConsumerGroup } from '../../../apps/logs/client/consumer-group.ts';
@@ -16,7 +17,7 @@ import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Caller } from '../store-access.ts';
-import { callerOf, type Servers, type Stats } from '../target.ts';
+import { callerOf, clientOptionsOf, type Servers, type Stats } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { GroupChecker } from './group-checker.ts';
 import { messageOf } from './messages.ts';
@@ -69,6 +70,7 @@ class GroupsWorkload implements Workload {
     again: 0,
     released: 0,
     abandoned: 0,
+    interrupted: 0,
     stale: 0,
     dead: 0,
   };
@@ -125,8 +127,8 @@ class GroupsWorkload implements Workload {
    * Checks that the group's progress and all dead letters can still be read from these servers. By now, most dead
    * letters have been flushed, so this also tests the data blobs.
    */
-  async readAgain({ workers, tls }: Servers): Promise<void> {
-    await using client = await Client.connect({ workers, tls });
+  async readAgain(servers: Servers): Promise<void> {
+    await using client = await Client.connect(clientOptionsOf(servers));
     const logs = new NamedLogs(client);
     let count: number | null = null;
     this.#clients.repeat(async () => {
@@ -149,13 +151,14 @@ class GroupsWorkload implements Workload {
   }
 
   stats(): Stats {
-    const { appended, handled, acknowledged, again, released, abandoned, stale, dead } = this.#counts;
+    const { appended, handled, acknowledged, again, released, abandoned, interrupted, stale, dead } = this.#counts;
     return {
       'groups: jobs appended': appended,
       'groups: handled by work': handled,
       'groups: acknowledged': acknowledged,
       'groups: given back': released,
       'groups: abandoned': abandoned,
+      'groups: interrupted by their signal': interrupted,
       'groups: delivered again': again,
       'groups: acknowledged too late': stale,
       'groups: dead letters': dead,
@@ -208,7 +211,13 @@ class GroupsWorkload implements Workload {
     const onError = (error: unknown): void => {
       if (error !== FAILURE && !isScriptoriumError(error)) throw error;
     };
-    const options = { concurrency: random.integer(1, MAX_AT_ONCE), backoffMillis: 20, onError, signal: stop.signal };
+    const options = {
+      concurrency: random.integer(1, MAX_AT_ONCE),
+      backoffMillis: 20,
+      graceMillis: random.pick([0, 100]),
+      onError,
+      signal: stop.signal,
+    };
     await group
       .work((message) => this.#handle(message, random), options)
       .catch((cause: unknown) => {
@@ -221,7 +230,13 @@ class GroupsWorkload implements Workload {
     this.#checker.handled(message);
     this.#counts.handled += 1;
     if (message.deliveries > 1) this.#counts.again += 1;
-    if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
+    const { signal } = message;
+    if (random.chance(0.02)) await pause(random.integer(0, 2 * GROUP.ackMillis), null, { signal }).catch(() => {});
+    if (signal.aborted) {
+      this.#counts.interrupted += 1;
+      if (signal.reason.code !== 'FENCED') this.#checker.givenBack(message);
+      throw signal.reason;
+    }
     if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
     // `work` acknowledges a job when this handler returns, but does not report the outcome. So acknowledge half of the
     // jobs explicitly. The checker then learns the outcome, and can check those jobs more strictly.
@@ -237,7 +252,9 @@ class GroupsWorkload implements Workload {
     if (random.chance(0.05)) counts.abandoned += 1;
     else if (message.index % FAILING === 0 || random.chance(0.1)) {
       counts.released += 1;
-      await clients.call('write', () => message.release({ delayMillis: random.pick([0, 100]) }));
+      const released = this.#checker.beginRelease(message);
+      const ending = await clients.call('write', () => message.release({ delayMillis: random.pick([0, 100]) }));
+      if (ending.kind === 'answered' && ending.value) released();
     } else {
       if (random.chance(0.05)) await clients.call('write', () => message.extend(2 * GROUP.ackMillis));
       if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));

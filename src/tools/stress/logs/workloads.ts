@@ -5,6 +5,7 @@ import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/que
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { Client } from '../../../node/client/client.ts';
 import { Clients } from '../clients.ts';
+import { clientOptionsOf } from '../target.ts';
 import { openTyped } from '../typed/workload.ts';
 import type { OpenWorkload, Workload, WorkloadContext } from '../workload.ts';
 import { openGroups } from './groups.ts';
@@ -32,7 +33,7 @@ const REST_MILLIS = 250;
  * nothing. It only makes the run wait between faults until a new data blob has appeared.
  */
 async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
-  const client = await Client.connect({ workers: target.workers, tls: target.tls });
+  const client = await Client.connect(clientOptionsOf(target));
   const clients = new Clients(() => {});
   const seen = { dataBlobs: 0, bytes: 0, live: 0, newest: 0 };
   const poll = async (): Promise<void> => {

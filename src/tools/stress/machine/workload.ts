@@ -97,7 +97,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
   async function replay(): Promise<void> {
     const scribes = start.configuration.scribes.map(({ address }) => address);
     const startMillis = performance.now();
-    const where = { clusterId: start.clusterId, scribes, tls: target.tls };
+    const where = { clusterId: start.clusterId, shardNumber: target.access.shard, scribes, tls: target.tls };
     for await (const entry of committedCommands({ ...where, live: true, onSnapshot, signal: clients.signal })) {
       // Restart the copy from its own snapshot after 4, 32, 256, … entries, to expose state that the snapshot omits.
       // The gaps grow to save memory: each restart loads a module, which is never freed.

@@ -11,7 +11,7 @@ import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Caller } from '../store-access.ts';
-import { callerOf, type Servers, type Stats } from '../target.ts';
+import { callerOf, clientOptionsOf, type Servers, type Stats } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { type Answer, TypedChecker } from './checker.ts';
 import { EVENTS } from './events.ts';
@@ -98,8 +98,8 @@ class TypedWorkload implements Workload {
     checker.finish(await this.#remotes[0]!.queries.count());
   }
 
-  async readAgain({ workers, tls }: Servers): Promise<void> {
-    await using client = await Client.connect({ workers, tls });
+  async readAgain(servers: Servers): Promise<void> {
+    await using client = await Client.connect(clientOptionsOf(servers));
     const checker = new TypedChecker(0);
     for await (const { bytes } of new NamedLogs(client).log(EVENTS).read())
       checker.event(JSON.parse(Buffer.from(bytes).toString()));

@@ -4,6 +4,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { describeMachine } from '../../../../src/apps/typed/client/outcomes.ts';
+import { markOf } from '../../../../src/apps/typed/format/seal.ts';
+import { MACHINE_RUNTIME, RUNTIME_VERSION } from '../../../../src/apps/typed/runtime/bundle.ts';
+import { pause } from '../../../../src/base/clock.ts';
 import { planRollback, rollBack } from '../../../../src/index.ts';
 import { type MachineType, machineClient } from '../../../../src/machine.ts';
 import { connectTo } from '../../../../src/net/rpc/status-queries.ts';
@@ -73,4 +77,42 @@ test('a rollback to code that only the scribes still have', async (context) => {
     assert.deepEqual((await rollBack(plan, where)).groups, groups);
     assert.equal(await cents(), 1000);
   });
+});
+
+test('a migration that came with a newer runtime is rolled back, and the old bundle goes on with that runtime', async (context) => {
+  const cluster = await startCluster(context);
+  const module = pathToFileURL(join(writeTree({ 'till.mjs': sourceOf(1) }), 'till.mjs'));
+  const oldRelease = context.mock.method(MACHINE_RUNTIME, 'seal', (text: string) => text + markOf(4));
+  let worker = await cluster.start(0, module);
+  oldRelease.mock.restore();
+  const oldCode = worker.status().startedCode;
+  const pay = (options = {}) => machineClient<MachineType>(worker).commands.pay!(undefined, { ...LONG, ...options });
+  const seen = async () => {
+    const { version, runtime } = await describeMachine(worker, LONG);
+    return { version, runtime, cents: await machineClient<MachineType>(worker).queries.cents!(undefined, LONG) };
+  };
+  await pay({ idempotencyKey: 'old' });
+  assert.deepEqual(await seen(), { version: 1, runtime: 4, cents: 500 });
+
+  writeFileSync(module, sourceOf(2));
+  worker = await cluster.start(0, module);
+  while ((await describeMachine(worker, LONG)).version === 1) await pause(20);
+  await pay({ idempotencyKey: 'new', idempotencyScope: 'acme' });
+  assert.deepEqual(await seen(), { version: 2, runtime: RUNTIME_VERSION, cents: 505 });
+
+  const where = { workers: [worker.address] };
+  await rollBack(await planRollback(1, where), where);
+  assert.equal(worker.status().code, oldCode);
+  await pay({ idempotencyKey: 'old' });
+  await pay({ idempotencyKey: 'new', idempotencyScope: 'acme' });
+  await pay({ idempotencyKey: 'new', idempotencyScope: 'other' });
+  const expected = { version: 1, runtime: RUNTIME_VERSION, cents: 1500 };
+  assert.deepEqual(await seen(), expected);
+
+  // The first restart replays the rollback. The second starts from a snapshot that the old bundle has written.
+  worker = await cluster.start(0, module);
+  assert.deepEqual(await seen(), expected);
+  await worker.takeSnapshot();
+  worker = await cluster.start(0, module);
+  assert.deepEqual([await seen(), worker.status().code], [expected, oldCode]);
 });

@@ -104,10 +104,15 @@ test('old code needs a plan that covers every kind of loss once a call has follo
 
 test('each replayed call has a deadline of its own', (context) => {
   const second = migrated();
-  for (const cents of [1, 2]) second.call('pay', cents);
-  const progressed = context.mock.fn();
-  till(1)(undefined).restore?.(second.machine.snapshot!(), { from: { file: 'till', hash: '' }, progressed });
-  assert.equal(progressed.mock.callCount(), 2);
+  const reportsOfRollback = (): number => {
+    const progressed = context.mock.fn();
+    till(1)(undefined).restore?.(second.machine.snapshot!(), { from: { file: 'till', hash: '' }, progressed });
+    return progressed.mock.callCount();
+  };
+  second.call('pay', 1);
+  const before = reportsOfRollback();
+  for (const cents of [2, 3]) second.call('pay', cents);
+  assert.equal(reportsOfRollback() - before, 2);
 });
 
 test('a rollback does not load the state that it discards', (context) => {
@@ -129,7 +134,7 @@ test('a rollback counts calls beyond maxCalls as lost', () => {
 
 test('calls are no longer recorded for a rollback once their inputs are too large in total', () => {
   const large = migrated({ maxCalls: 100 });
-  for (let left = 20; left > 0; left--) large.call('note', { text: '', stripped: new Uint8Array(1_000_000) });
+  for (let left = 20; left > 0; left--) large.call('note', { text: 'x'.repeat(1_000_000) });
   assert.equal(told(large).kept[0]?.unrecorded, 3);
   assert.equal(told(new Running(till(1), large)).last?.calls.length, 1);
 });
@@ -146,7 +151,7 @@ test('an old state is kept for keepMillis, and longer during the hold of a resto
   assert.throws(() => new Running(till(1), second), /no state is kept/);
 });
 
-test('kept states encode to the bytes of the golden file', () => {
+test('kept states encode to the bytes of the golden files', () => {
   const second = migrated({ maxCalls: 2 });
   pass(second, 0);
   second.call('later', 50);
@@ -154,10 +159,18 @@ test('kept states encode to the bytes of the golden file', () => {
   second.call('pay', 1);
   const back = new Running(till(2), new Running(till(3), second));
   const pieces = Array.from(back.machine.snapshot!(), (piece) => Buffer.from(piece)).slice(2);
-  const kept = new KeptStates(till(2).definition.rollback);
-  kept.restore(() => pieces.shift()!);
-  const found = Array.from(kept.snapshot(), (piece) => Buffer.from(piece).toString('base64'));
-  assert.deepEqual(found, JSON.parse(readFileSync(join(ROOT, 'test/golden/machines/kept-states-v4.json'), 'utf8')));
+  const golden = (runtime: number): string[] =>
+    JSON.parse(readFileSync(join(ROOT, `test/golden/machines/kept-states-v${runtime}.json`), 'utf8'));
+  const rewritten = (from: readonly Buffer[], writtenBy: number, runtime: number): string[] => {
+    const kept = new KeptStates(till(2).definition.rollback, runtime);
+    const left = [...from];
+    kept.restore(() => left.shift()!, writtenBy);
+    return Array.from(kept.snapshot(), (piece) => Buffer.from(piece).toString('base64'));
+  };
+  assert.deepEqual(rewritten(pieces, 5, 5), golden(5));
+  assert.deepEqual(rewritten(pieces, 5, 4), golden(4));
+  const old = golden(4).map((piece) => Buffer.from(piece, 'base64'));
+  assert.deepEqual(rewritten(old, 4, 5), golden(5));
 });
 
 test('a rollback can cross several migrations, at once or in steps', () => {
@@ -168,5 +181,15 @@ test('a rollback can cross several migrations, at once or in steps', () => {
   }
   assert.equal(cents(new Running(till(1), running)), 503);
   assert.equal(cents(new Running(till(1), new Running(till(3), running))), 503);
-  assert.deepEqual(versions(new Running(till(6), running)), [2, 3, 4, 5]);
+  for (const version of [6, 7, 8, 9, 10]) running = new Running(till(version), running);
+  assert.deepEqual(versions(running), [2, 3, 4, 5, 6, 7, 8, 9]);
+});
+
+test('a rollback replays calls that were compressed, also after a restart', () => {
+  const second = migrated();
+  const add = { name: 'add', key: '', input: encodeValue(1) };
+  for (let left = 4; left > 0; left--) second.apply(encodeCalls(TYPED_COMMAND.calls, Array(1000).fill(add)));
+  const restarted = new Running(till(2), second);
+  assert.equal(restarted.machine.digest?.(), second.machine.digest?.());
+  assert.equal(cents(new Running(till(1), restarted)), 4500);
 });

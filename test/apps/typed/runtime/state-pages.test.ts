@@ -59,3 +59,11 @@ test('the pages of very deep and very large values stay within the size limit', 
     assert.ok(machine.read(stateQuery({})).length < MAX_DRY_RUN_ANSWER_BYTES);
   }
 });
+
+test('the small objects of a large container are shown like any other value', () => {
+  const orders = Array.from({ length: 500 }, (_, id) => ({ id, lines: [{ item: 'tea' }] }));
+  const shop = defineMachine({ name: 'shop', state: () => ({ orders }), commands: () => ({}) })(undefined);
+  const valueAt = (path: string) => (answerOf('state', shop.read(stateQuery({ path, limit: 2 }))) as StatePage).value;
+  assert.deepEqual(valueAt('orders'), orders.slice(0, 2));
+  assert.equal(valueAt('orders[7].lines[0].item'), 'tea');
+});

@@ -8,7 +8,12 @@ import { decodeValue, encodeValue } from '../../../../src/apps/typed/values/inde
 import { type CommandContext, defineMachine } from '../../../../src/machine.ts';
 import { Running } from './running.ts';
 
-const state = () => ({ map: new Map<number, unknown>([[-1, 0]]), list: [0] });
+const state = () => ({
+  map: new Map<number, unknown>([[-1, 0]]),
+  list: [0],
+  /** This Map has pages and an index, and its objects are records. */
+  large: new Map(Array.from({ length: 300 }, (_, index) => [index, { count: 0 }])),
+});
 type Work = (given: ReturnType<typeof state>, context: CommandContext) => unknown;
 
 const doing = (work: Work): Running =>
@@ -33,6 +38,8 @@ const deeperBy = (words: number, work: () => unknown): unknown => Reflect.apply(
 const STEPS: Record<string, (depth: number, ...given: Parameters<Work>) => unknown> = {
   'adds entries': (depth, { map }) => map.set(depth, depth),
   'deletes entries': (_, { map }) => map.delete(-1) && map.set(-1, 0),
+  'changes a large Map': (depth, { large }) =>
+    ++large.get(depth % 300)!.count && large.delete(7) && large.set(7, { count: 0 }),
   'shifts items': (depth, { list }) => list.push(depth) && list.shift(),
   'replaces a timer': (_, __, { after }) => after(5, 'draw', undefined, { id: 'kept' }),
 };

@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { decodeValue, encodeValue, nativeCopy, Store } from '../../../../src/apps/typed/values/index.ts';
-import { budget } from '../../../harness/tier.ts';
+import { budget, PROPERTY_SEED } from '../../../harness/tier.ts';
 import { container, describe, primitive, text, treeOf, value } from './arbitraries.ts';
+import { piecesOf } from './frozen.ts';
 
 const step = fc.record({ target: fc.nat(), source: fc.nat(), action: fc.nat(), at: fc.nat(), text, primitive, value });
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
@@ -100,39 +101,48 @@ function run(state: object, steps: Step[]): string[] {
   });
 }
 
-test('a store behaves like native objects within a command, and like a restored one between commands', () => {
-  const commands = fc.array(
-    fc.record({ steps: fc.array(step, { maxLength: 10 }), fails: fc.boolean(), restarts: fc.boolean() }),
-    {
-      maxLength: 6,
-    },
-  );
-  const property = fc.property(container, commands, (initial, all) => {
-    let model = treeOf(initial);
-    let store = new Store(initial);
-    for (const { steps, fails, restarts } of all) {
-      if (restarts) store = Store.restore(store.snapshot());
-      const changed = treeOf(model);
-      const expected = run(changed, steps);
-      const failure = new Error('the command fails');
-      try {
-        store.transact((state) => {
-          assert.deepEqual(run(state, steps), expected);
-          assert.deepEqual(encodeValue(state), encodeValue(changed));
-          assert.equal(describe(decodeValue(encodeValue(state))), describe(changed));
-          assert.equal(describe(nativeCopy(state)), describe(changed));
-          if (fails) throw failure;
-        });
-      } catch (error) {
-        if (error !== failure) throw error;
+const commands = fc.array(
+  fc.record({ steps: fc.array(step, { maxLength: 10 }), fails: fc.boolean(), restarts: fc.boolean() }),
+  { maxLength: 6 },
+);
+
+/** A container with this text is large. The small objects and arrays in it are therefore kept as records. */
+const BALLAST = 'x'.repeat(9000);
+
+for (const ballast of ['', BALLAST]) {
+  const where = ballast === '' ? 'a store' : 'a large container';
+  const storeOf = (model: object) => new Store({ model, ballast });
+  const described = (store: Store<{ model: object }>): string => store.view(({ model }) => describe(model));
+
+  test(`a value in ${where} behaves like native objects within a command, and like a restored one between commands`, () => {
+    const property = fc.property(container, commands, (initial, all) => {
+      let model = treeOf(initial);
+      let store = storeOf(initial);
+      for (const { steps, fails, restarts } of all) {
+        if (restarts) store = Store.restore(steps.length % 2 === 0 ? store.snapshot() : piecesOf(store));
+        const changed = treeOf(model);
+        const expected = run(changed, steps);
+        const failure = new Error('the command fails');
+        try {
+          store.transact(({ model: state }) => {
+            assert.deepEqual(run(state, steps), expected);
+            assert.deepEqual(encodeValue(state), encodeValue(changed));
+            assert.equal(describe(decodeValue(encodeValue(state))), describe(changed));
+            assert.equal(describe(nativeCopy(state)), describe(changed));
+            if (fails) throw failure;
+          });
+        } catch (error) {
+          if (error !== failure) throw error;
+        }
+        const before = model;
+        if (!fails) model = treeOf(changed);
+        assert.equal(described(store), describe(model));
+        assert.equal(store.digest(), storeOf(model).digest());
+        assert.equal(store.digest() === storeOf(before).digest(), describe(model) === describe(before));
       }
-      const before = model;
-      if (!fails) model = treeOf(changed);
-      assert.equal(store.view(describe), describe(model));
-      assert.equal(store.digest(), new Store(model).digest());
-      assert.equal(store.digest() === new Store(before).digest(), describe(model) === describe(before));
-    }
-    assert.equal(Store.restore(store.snapshot()).view(describe), describe(model));
+      for (const pieces of [store.snapshot(), piecesOf(store)])
+        assert.equal(described(Store.restore(pieces)), describe(model));
+    });
+    fc.assert(property, { numRuns: budget(300, 20_000), seed: PROPERTY_SEED });
   });
-  fc.assert(property, { numRuns: budget(300, 20_000) });
-});
+}

@@ -8,7 +8,7 @@ import { splitAddress } from '../../../../src/net/address.ts';
 import { freePorts } from '../../../../src/net/free-ports.ts';
 import { readClusterLog } from '../../../../src/net/rpc/log-reader.ts';
 import { readBundles } from '../../../../src/net/rpc/objects.ts';
-import { readSnapshot } from '../../../../src/net/rpc/snapshots.ts';
+import { readSnapshotBlobs } from '../../../../src/net/rpc/snapshots.ts';
 import { MAX_BUNDLE_BYTES } from '../../../../src/node/machine/programs/stored-bundle.ts';
 import { Archive } from '../../../../src/ops/archive/archive.ts';
 import type { ArchiveKey } from '../../../../src/ops/archive/format/key.ts';
@@ -70,7 +70,7 @@ export async function archivedCluster(context: TestContext, key: ArchiveKey | nu
   async function snapshot(compact = false): Promise<number> {
     const taken = await worker.takeSnapshot({ compact });
     const head = { snapshot: taken, dataBlobs: { through: 0, live: [] } };
-    await archive.putSnapshot(head, readSnapshot(where, where.scribes, taken));
+    await archive.putSnapshot(head, (chunks) => readSnapshotBlobs(where, where.scribes, taken, chunks));
     return taken.id.index;
   }
   return { ...running, archive, url, segment, snapshot };

@@ -220,7 +220,7 @@ test('a restore', async (context) => {
 
     const mixed = copy();
     const { snapshot, dataBlobs, blocks } = await mixed.getSnapshot((await mixed.lister().startFor())!);
-    await mixed.putSnapshot({ snapshot: { ...snapshot, id: { index: f, term: last.term + 1 } }, dataBlobs }, blocks());
+    await mixed.putSnapshot({ snapshot: { ...snapshot, id: { index: f, term: last.term + 1 } }, dataBlobs }, blocks);
     assert.match((await refusal(mixed)).message, /two histories: log.* and snapshots/);
   });
 

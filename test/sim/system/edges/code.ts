@@ -23,6 +23,7 @@ const CALLED = {
   'start-worker.js': () => import('../../../../src/start-worker.ts'),
   'logs.js': () => import('../../../../src/logs.ts'),
   'machine.js': () => import('../../../../src/machine.ts'),
+  'apps/typed/client/code-check.js': () => import('../../../../src/apps/typed/client/code-check.ts'),
   'apps/streams/server.js': () => import('../../../../src/apps/streams/server.ts'),
   'apps/logs/state/machine.js': () => import('../../../../src/apps/logs/state/machine.ts'),
   'ops/archive/archive.js': () => import('../../../../src/ops/archive/archive.ts'),
@@ -35,6 +36,7 @@ const CALLED = {
   'ops/operator/control/snapshots.js': () => import('../../../../src/ops/operator/control/snapshots.ts'),
   'ops/operator/archive/export.js': () => import('../../../../src/ops/operator/archive/export.ts'),
   'ops/operator/control/members.js': () => import('../../../../src/ops/operator/control/members.ts'),
+  'ops/operator/control/machines.js': () => import('../../../../src/ops/operator/control/machines.ts'),
   'ops/operator/control/skip.js': () => import('../../../../src/ops/operator/control/skip.ts'),
   'ops/operator/control/upgrade-code.js': () => import('../../../../src/ops/operator/control/upgrade-code.ts'),
   'ops/operator/files/cluster-file.js': () => import('../../../../src/ops/operator/files/cluster-file.ts'),
@@ -46,6 +48,8 @@ const CALLED = {
   'embed/servers.js': () => import('../../../../src/embed/servers.ts'),
   'embed/own-code.js': () => import('../../../../src/embed/own-code.ts'),
   'node/scribe/node.js': () => import('../../../../src/node/scribe/node.ts'),
+  'net/rpc/snapshots.js': () => import('../../../../src/net/rpc/snapshots.ts'),
+  'net/rpc/snapshot-writer.js': () => import('../../../../src/net/rpc/snapshot-writer.ts'),
   'net/rpc/data-blobs.js': () => import('../../../../src/net/rpc/data-blobs.ts'),
 };
 
@@ -104,6 +108,8 @@ export async function loadShipped(mutation: readonly Patch[] = []): Promise<Ship
       if (parts.length === 2) unused.delete(patch);
       text = parts.join(patch.replace);
     }
+    // A module that is loaded through base/require-module.ts must come from the same copy.
+    text = text.replaceAll(/(?:require|load)Module\(import\.meta\.url, /g, 'require(');
     return `const moduleUrl = ${JSON.stringify(pathToFileURL(path).href)};${text}`;
   };
   const { outputFiles } = await build({

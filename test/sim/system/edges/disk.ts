@@ -6,6 +6,9 @@ import { Log, type StoredBatch } from './log.ts';
 /** Segments are small, so that the space that a scribe reserves for them is in proportion to the simulated logs. */
 export const SEGMENT_BYTES = 1024 * 1024;
 
+/** The kind of a batch that holds an out-of-line value, as byte 5 of its header has it. */
+export const OUT_OF_LINE_VALUE = 6;
+
 const segmentName = (segment: number): string => `segment-${segment.toString(16).padStart(16, '0')}.log`;
 
 export class Logs extends Map<number, Log> {
@@ -27,6 +30,8 @@ export class Disk {
   readonly identity: JournalIdentity;
   readonly durable = new Logs();
   readonly blobs = new Folder();
+  /** The folder `blobs/N` of each shard N that has one. */
+  readonly shardBlobs = new Map<string, Folder>();
   /** The kept segments, and the empty marker files that tell the journal to keep a segment. */
   readonly kept = new Folder();
   /**
@@ -50,12 +55,19 @@ export class Disk {
     const copy = new Disk(this.identity, this.capacityBytes);
     copy.#end = this.#end;
     for (const [sublog, log] of this.durable) copy.durable.set(sublog, log.copy());
-    for (const folder of ['blobs', 'kept', 'segments'] as const) {
-      for (const [name, file] of this[folder].files)
-        copy[folder].files.set(name, { ...file, bytes: Buffer.from(file.bytes) });
-      copy[folder].sync();
-    }
+    const fill = (to: Folder, from: Folder): Folder => {
+      for (const [name, file] of from.files) to.files.set(name, { ...file, bytes: Buffer.from(file.bytes) });
+      to.sync();
+      return to;
+    };
+    for (const folder of ['blobs', 'kept', 'segments'] as const) fill(copy[folder], this[folder]);
+    for (const [shard, folder] of this.shardBlobs) copy.shardBlobs.set(shard, fill(new Folder(), folder));
     return copy;
+  }
+
+  /** The folders with the blobs of all shards. */
+  get blobFolders(): Folder[] {
+    return [this.blobs, ...this.shardBlobs.values()];
   }
 
   get usedBytes(): number {
@@ -63,12 +75,12 @@ export class Disk {
   }
 
   get fileBytes(): number {
-    return this.blobs.bytes + this.kept.bytes;
+    return this.blobFolders.reduce((sum, { bytes }) => sum + bytes, this.kept.bytes);
   }
 
   /** The part of `fileBytes` that holds no data, but space for snapshots and compaction. */
   get reservedBytes(): number {
-    return this.blobs.files.get('RESERVE')?.bytes.length ?? 0;
+    return this.blobFolders.reduce((sum, { files }) => sum + (files.get('RESERVE')?.bytes.length ?? 0), 0);
   }
 
   place(batch: StoredBatch): void {
@@ -84,14 +96,21 @@ export class Disk {
     file.bytes.set(bytes, place!.position);
   }
 
-  /** Keeps or reuses the segments before the first that the log needs. */
+  /**
+   * Keeps or reuses the segments before the first that the log needs. With several logs, the native journal copies the
+   * old batches of a quiet log forward. Here, only an out-of-line value then holds on to its own segment.
+   */
   release(pending: readonly StoredBatch[]): void {
-    const needed = [...this.durable.batches, ...pending].reduce(
+    const isShared = this.durable.size > 1;
+    const batches = [...this.durable.batches, ...pending];
+    const needed = (isShared ? pending : batches).reduce(
       (first, { place }) => Math.min(first, place?.segment ?? 1),
       this.#end.segment,
     );
+    const values = isShared ? batches.filter(({ bytes }) => bytes[5] === OUT_OF_LINE_VALUE) : [];
+    const held = new Set(values.map(({ place }) => segmentName(place!.segment)));
     for (const [name, file] of this.segments.files) {
-      if (name >= segmentName(needed)) continue;
+      if (name >= segmentName(needed) || held.has(name)) continue;
       this.segments.files.delete(name);
       const keptName = name.replace('segment', 'kept');
       if (this.kept.files.has(keptName)) this.kept.files.set(keptName, file);

@@ -6,7 +6,7 @@ import { constants, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ROOT } from '../../../harness/root.ts';
-import { folderCalls } from './folder.ts';
+import { folderCalls, shardFolderCalls } from './folder.ts';
 import type { Process } from './process.ts';
 
 const CALL_MILLIS = 0.1;
@@ -53,6 +53,9 @@ export class Files {
       (path: Path, ...rest: unknown[]) => {
         const [, directory = '', kind = 'kept'] = /^(.*?)(?:\/(blobs|kept|segment)\b.*)?$/.exec(plain(path)) ?? [];
         const disk = owner.world.disks.get(directory);
+        const shard = /\/blobs\/(\d+)(?:\/|$)/.exec(plain(path))?.[1];
+        if (disk !== undefined && shard !== undefined)
+          return Reflect.get(shardFolderCalls(owner, disk, shard), name)(path, ...rest);
         const folder = kind === 'segment' ? disk?.segments : disk?.[kind as 'blobs' | 'kept'];
         return Reflect.get(disk === undefined ? calls : folderCalls(owner, disk, folder!), name)(path, ...rest);
       };

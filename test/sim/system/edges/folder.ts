@@ -95,7 +95,7 @@ export function folderCalls(owner: Process, disk: Disk, folder: Folder) {
       later(() => {
         if (basename(path) === 'blobs') throw Object.assign(new Error(`${path} exists`), { code: 'EEXIST' });
       }),
-    readdir: () => later(() => [...folder.files.keys()]),
+    readdir: () => later(() => [...folder.files.keys(), ...(folder === disk.blobs ? disk.shardBlobs.keys() : [])]),
     stat: (path: string) =>
       later(() => (owner.world.disks.has(path) ? { dev: path } : { size: find(path).bytes.length })),
     readFile: (path: string) => later(() => Buffer.from(find(path).bytes)),
@@ -115,5 +115,20 @@ export function folderCalls(owner: Process, disk: Disk, folder: Folder) {
         }
         return handleOf(find(path), path);
       }),
+  };
+}
+
+/** Like `folderCalls`, for the folder `blobs/N` of a shard. That folder itself is made and removed durably at once. */
+export function shardFolderCalls(owner: Process, disk: Disk, shard: string): object {
+  const calls = folderCalls(owner, disk, disk.shardBlobs.get(shard) ?? new Folder());
+  return {
+    ...calls,
+    mkdir: (path: string) =>
+      owner.later(CALL_MILLIS, () => {
+        if (disk.shardBlobs.has(shard)) throw systemError('EEXIST', path);
+        disk.shardBlobs.set(shard, new Folder());
+      }),
+    rm: (path: string, options: { force?: boolean; recursive?: boolean } = {}) =>
+      options.recursive ? owner.later(CALL_MILLIS, () => disk.shardBlobs.delete(shard)) : calls.rm(path, options),
   };
 }

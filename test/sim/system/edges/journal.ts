@@ -4,9 +4,10 @@
 import { crc32c, type NativeJournal } from '../../../../src/base/addon/addon.ts';
 import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/base/addon/values.ts';
 import type { FastPathGrant, FastPathProgress } from '../../../../src/core/effects.ts';
+import { isDeletedSublog } from '../../../../src/storage/journal.ts';
 import { BATCH_HEADER_BYTES, decodeBatch } from '../../../../src/wire/batch/batch.ts';
 import { type FastPathEffects, intactBatches, SteppedFastPath } from '../../stepped-fast-path.ts';
-import { Disk, Logs, SEGMENT_BYTES } from './disk.ts';
+import { Disk, Logs, OUT_OF_LINE_VALUE, SEGMENT_BYTES } from './disk.ts';
 import { type Log, nativeError, type StoredBatch } from './log.ts';
 import type { LinkEnd } from './network.ts';
 import type { Process } from './process.ts';
@@ -15,12 +16,11 @@ const SCRUB_MILLIS = 5000;
 const SPACE_MILLIS = 500;
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 const CONFIGURATION = 2;
-const OUT_OF_LINE_VALUE = 6;
 const PLAN = 7;
 const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === OUT_OF_LINE_VALUE || bytes[5] === PLAN;
 
 interface Listeners {
-  durable(writeSequence: number, micros: number): void;
+  durable(writeSequence: number, micros: number, isCounted: boolean): void;
   damage(range: DamagedRange): void;
   space(shortage: Error | null): void;
 }
@@ -41,7 +41,8 @@ interface Formatted extends JournalIdentity {
 export const journalsOf = (owner: Process): object => ({
   async format({ directory, clusterId, scribeId, storageUuid, genesis, hardState }: Formatted): Promise<void> {
     const disk = new Disk({ clusterId, scribeId, storageUuid }, owner.world.newDiskBytes);
-    for (const batch of genesis.map(parse)) disk.durable.of(batch.sublog).append({ ...batch, isDurable: true });
+    for (const batch of genesis.map((bytes) => parse(bytes)))
+      disk.durable.of(batch.sublog).append({ ...batch, isDurable: true });
     if (hardState !== undefined) disk.durable.of(hardState.sublog).hardState = { term: hardState.term, votedFor: null };
     owner.world.disks.set(directory, disk);
   },
@@ -60,13 +61,15 @@ export const journalsOf = (owner: Process): object => ({
   },
 });
 
-function parse(encoded: Uint8Array): StoredBatch {
+/** With `stamp`, the batch belongs to that log. Its bytes go on saying 0, as a scribe's reads return them. */
+function parse(encoded: Uint8Array, stamp?: number): StoredBatch {
   const bytes = Buffer.from(encoded);
   const [sublog, term, from] = [8, 16, 24].map((at) => Number(bytes.readBigUInt64LE(at))) as [number, number, number];
   if (bytes.readUInt32LE(48) !== crc32c(bytes, BATCH_HEADER_BYTES)) throw nativeError('BAD_BATCH', 'wrong checksum');
+  if (stamp !== undefined && sublog !== 0) throw nativeError('BAD_BATCH', 'the batch already names a sublog');
   const to = from + bytes.readUInt32LE(40) - 1;
   return {
-    sublog,
+    sublog: stamp ?? sublog,
     term,
     from,
     to,
@@ -85,16 +88,18 @@ const rangeOf = ({ sublog, from, to }: StoredBatch): DamagedRange => ({
   offset: null,
 });
 
-class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'> {
+class Journal implements Omit<NativeJournal, 'apply' | 'readThrough'> {
   readonly #owner: Process;
   readonly #disk: Disk;
   readonly #listeners: Listeners;
   /** The logs with the records that are not durable yet. */
   readonly #logs = new Logs();
   readonly #pending: Pending[] = [];
-  readonly #fastPath = new SteppedFastPath(() => this.#owner.world.schedule.now);
-  #lent: LinkEnd | null = null;
-  /** The last record that did not come from the fast path. */
+  /** By sublog. */
+  readonly #grants = new Map<number, { readonly fastPath: SteppedFastPath; readonly link: LinkEnd }>();
+  /** The durations of the syncs that the next report of a grant lists. */
+  readonly #syncsMicros: number[] = [];
+  /** The last record that did not come from the fast path, or that was unfinished when its grant ended. */
   #awaited = 0;
   /** The last record that was reported to the listener as durable. */
   #announced = 0;
@@ -114,7 +119,7 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     owner.onKill(() => {
       this.#persist(owner.random.integer(0, this.#pending.length + 1));
       disk.pendingBytes = 0;
-      disk.blobs.crash(owner.random);
+      for (const folder of disk.blobFolders) folder.crash(owner.random);
       disk.kept.crash(owner.random);
     });
   }
@@ -131,9 +136,9 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     return { identity: this.#disk.identity, report: { tail: 'clean' } as RecoveryReport };
   }
 
-  append(encoded: Uint8Array): number {
+  append(encoded: Uint8Array, stamp?: number): number {
     this.#admit(encoded.length);
-    return this.#append(parse(encoded));
+    return this.#append(parse(encoded, stamp));
   }
 
   finishAndAppend(batches: Uint8Array, length: number): number {
@@ -149,6 +154,7 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
   }
 
   grantFastPath(
+    sublog: number,
     links: unknown,
     _id: number,
     grant: FastPathGrant,
@@ -163,25 +169,36 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
           this.#disk.pendingBytes + bytes.length <= MAX_PENDING_BYTES && this.admits(1, bytes.length + headroom);
         const batches = fits ? intactBatches(bytes) : null;
         if (batches === null) return 0;
-        return this.#unseen(() => batches.forEach((batch) => void this.#append(parse(batch.bytes))));
+        return this.#unseen(() => batches.forEach((batch) => void this.#append(parse(batch.bytes, sublog))));
       },
-      saveCommitHint: (index, term) => this.#unseen(() => this.saveCommitHint(0, index, term)),
+      saveCommitHint: (index, term) => this.#unseen(() => this.saveCommitHint(sublog, index, term)),
       reply: (frame) => link.send(frame),
     };
-    this.#fastPath.grant(grant, effects, onHandedBack);
-    this.#fastPath.renew(validMillis, headroomBytes);
-    this.#lent = link;
-    link.takes = (frame) => this.#fastPath.takes(frame);
+    const fastPath = new SteppedFastPath(() => this.#owner.world.schedule.now);
+    fastPath.grant(grant, effects, onHandedBack);
+    fastPath.renew(validMillis, headroomBytes);
+    this.#grants.set(sublog, { fastPath, link });
+    link.takes = (frame) => fastPath.takes(frame);
     return true;
   }
 
-  renewFastPath(validMillis: number, headroomBytes: number): FastPathProgress | null {
-    return this.#fastPath.renew(validMillis, headroomBytes);
+  renewFastPath(sublog: number, validMillis: number, headroomBytes: number): FastPathProgress | null {
+    return this.#withSyncs(this.#grants.get(sublog)?.fastPath.renew(validMillis, headroomBytes) ?? null);
   }
 
-  revokeFastPath(): FastPathProgress | null {
-    if (this.#lent !== null) this.#lent.takes = null;
-    return this.#fastPath.revoke();
+  revokeFastPath(sublog: number): FastPathProgress | null {
+    const granted = this.#grants.get(sublog);
+    if (granted === undefined) return null;
+    this.#grants.delete(sublog);
+    granted.link.takes = null;
+    const laterRecords = this.#pending.length - 1 - this.#pending.findLastIndex((record) => record.sublog === sublog);
+    if (laterRecords < this.#pending.length)
+      this.#awaited = Math.max(this.#awaited, this.#writeSequence - laterRecords);
+    return this.#withSyncs(granted.fastPath.revoke());
+  }
+
+  #withSyncs(progress: FastPathProgress | null): FastPathProgress | null {
+    return progress && { ...progress, syncsMicros: Uint32Array.from(this.#syncsMicros.splice(0)) };
   }
 
   #unseen(append: () => void): number {
@@ -219,9 +236,9 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     return this.#take({ sublog, batch: null, change: (log) => Object.assign(log, { commitHint: { index, term } }) });
   }
 
-  repair(encoded: Uint8Array): number {
+  repair(encoded: Uint8Array, stamp?: number): number {
     this.#admit(encoded.length);
-    const batch = parse(encoded);
+    const batch = parse(encoded, stamp);
     const writeSequence = this.#take({ sublog: batch.sublog, batch, change: (log) => log.repair(batch) });
     this.#repaired++;
     return writeSequence;
@@ -258,7 +275,11 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     return found !== undefined && found.from <= to ? { index: found.from, ...found.place! } : undefined;
   }
 
+  prepareWhileIdle(): void {}
+
   giveUpFreeSegments(): void {}
+
+  reclaim(): void {}
 
   flush(): void {
     if (this.#isWriting || this.#pending.length === 0) return;
@@ -272,9 +293,12 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
       this.#isWriting = false;
       this.#checkSpace();
       const micros = Math.round((schedule.now - begunAt) * 1000);
-      if (!this.#fastPath.durable(writeSequence, micros) || this.#awaited > this.#announced) {
+      const isCounted = this.#grants.size > 0;
+      if (isCounted) this.#syncsMicros.push(micros);
+      for (const { fastPath } of [...this.#grants.values()]) fastPath.durable(writeSequence, micros);
+      if (!isCounted || this.#awaited > this.#announced) {
         this.#announced = writeSequence;
-        this.#listeners.durable(writeSequence, micros);
+        this.#listeners.durable(writeSequence, micros, isCounted);
       }
       this.flush();
     });
@@ -289,7 +313,9 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
   }
 
   sublogs(): number[] {
-    return [...this.#logs.keys()].toSorted((one, other) => one - other);
+    return [...this.#logs.keys()]
+      .filter((sublog) => !isDeletedSublog(this.sublog(sublog)))
+      .toSorted((one, other) => one - other);
   }
 
   limitBlocks(): ReturnType<NativeJournal['limitBlocks']> {

@@ -40,7 +40,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
         async releaseFreedMemory() {},
         releaseFreedMemorySync() {},
         limitOldGeneration: () => false,
-        bootMillis: () => world.schedule.now,
+        bootMillis: () => owner.readClock(),
       }),
     }),
     'simulated:ops/archive/store/open.js': () => ({
@@ -49,7 +49,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     }),
     'simulated:net/links/transport/select.js': () => ({
       selectTransport: async (...[, , , share]: Parameters<typeof selectTransport>) =>
-        world.network.transportOf(owner, share?.role),
+        world.network.transportOf(owner, share),
     }),
     'simulated:net/shared-port.js': () => sharedPorts,
     'simulated:ops/bootstrap/peer-query.js': () => peerQueryOf(owner),
@@ -69,21 +69,23 @@ export function modulesFor(owner: Process): (name: string) => unknown {
           const run = async () => evaluate(program.text, owner);
           return await ((await runtimeOf(program.text))?.load(program.text, run) ?? run());
         }
-        return program.module === ALARMS.module.href
-          ? alarmsIn(owner)
-          : owner.load('apps/logs/state/machine.js').default;
+        if (program.module === ALARMS.module.href) return alarmsIn(owner);
+        const logs = owner.load('apps/logs/state/machine.js');
+        return program.version === undefined ? logs.default : logs.factoryOfVersion(program.version);
       },
       rethrowExplained: (error: unknown) => Promise.reject(error),
     }),
     // The real one replaces globals, which all simulated processes share.
     'simulated:apps/typed/runtime/determinism.js': () => ({
       installDeterminismGuards() {},
+      guardForRuntime() {},
       whileLoading: (_bundle: string, load: () => unknown) => load(),
       withoutClockOrRandomness: (_what: string, work: () => unknown) => work(),
       within: (_scope: unknown, work: () => unknown) => work(),
       refusalCount: () => 0,
       refusalSince: () => null,
       placeOf() {},
+      hostNanos: () => 0n,
       isChangeOfFrozen: () => false,
     }),
     'scriptorium/machine': () => owner.load('machine.js'),

@@ -32,12 +32,17 @@ interface Port {
 /** Processes whose names begin with the same `SITE/` form a separate network, with addresses of its own. */
 const siteOf = ({ name }: Process): string => /^\w+\//.exec(name)?.[0] ?? '';
 
+/** What follows the address of a port in the name of one of the servers that share it. */
+const nameOnPort = (role: string, shard = 0): string => (shard === 0 ? role : `${role}/${shard}`);
+
 export class Network {
   readonly schedule: Schedule;
   /** Bytes that were sent, by the names of sender and receiver. */
   readonly carried = new Map<string, number>();
   /** The speed of each link towards a process, by the name of that process. The default is BYTES_PER_MILLI. */
   readonly bytesPerMilliTo = new Map<string, number>();
+  /** Addresses that drop every packet, so that an attempt to connect neither succeeds nor fails. */
+  readonly silent = new Set<string>();
   readonly #random: Random;
   readonly #ports = new Map<string, Port>();
   readonly #held = new Map<string, Process>();
@@ -65,8 +70,9 @@ export class Network {
     return this.#parted.size > 0 && this.#parted.has(`${one.name} ${other.name}`);
   }
 
-  /** `sharesAs` is the role of a server that shares its port. A server with its own port gets all connections. */
-  transportOf(owner: Process, sharesAs?: PortShare['role']): Transport {
+  /** `share` is given for a server that shares its port. A server with its own port gets all connections. */
+  transportOf(owner: Process, share?: Pick<PortShare, 'role'> & Partial<PortShare>): Transport {
+    const sharesAs = share && nameOnPort(share.isOnlyRole === true ? '' : share.role, share.shard);
     return {
       name: 'memory',
       listen: async (options) => this.#listen(owner, options, sharesAs),
@@ -104,8 +110,12 @@ export class Network {
     const connect = (): void => {
       if (isCancelled) return;
       const place = siteOf(owner) + hostAndPort(options.address);
-      const port =
-        this.#ports.get(place + (namesWorker(options.address) ? 'worker' : 'scribe')) ?? this.#ports.get(place);
+      if (this.silent.has(place)) return;
+      // As on a real port, the server of shard 0 gets the connections for a shard that nobody serves, and refuses them.
+      const roles = [namesWorker(options.address) ? 'worker' : 'scribe', ''];
+      const port = [options.shard, 0]
+        .flatMap((shard) => roles.map((role) => this.#ports.get(place + nameOnPort(role, shard))))
+        .find((found) => found?.owner.isAlive);
       if (port === undefined || !port.owner.isAlive) options.failed('connect ECONNREFUSED');
       else if (owner.isCutOff || port.owner.isCutOff || this.areParted(owner, port.owner))
         owner.after(RESEND_MILLIS, connect);

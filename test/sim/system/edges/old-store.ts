@@ -56,7 +56,7 @@ export class OldStore implements Store {
         id: { index, term: 1 },
         timestampMillis: millisOf(index),
       };
-      return { snapshot, dataBlobs: { through: index, live: [1, index] } };
+      return { snapshot, dataBlobs: { through: index, live: [1, index] }, chunks: [] };
     };
     const name = (number: number) => nameOfSnapshot(head(number).snapshot);
     const pointers = (which: number): Folder => ({

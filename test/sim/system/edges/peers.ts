@@ -20,12 +20,15 @@ export function secretOf(owner: Process): object {
 }
 
 export const sharedPorts = {
-  openSharedPort: async ({ port }: { readonly port: number }) => ({
-    port,
-    scribe: { role: 'scribe' },
-    worker: { role: 'worker' },
-    async close() {},
-  }),
+  async openSharedPort({ port }: { readonly port: number }, onlyRole?: string) {
+    const share = (role: string, shard: number): object => ({
+      role,
+      shard,
+      isOnlyRole: onlyRole !== undefined,
+      forShard: (other: number) => share(role, other),
+    });
+    return { port, scribe: share('scribe', 0), worker: share('worker', 0), share, async close() {} };
+  },
 };
 
 export function peerQueryOf(owner: Process): object {

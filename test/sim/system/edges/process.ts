@@ -7,6 +7,11 @@ import { modulesFor } from './modules.ts';
 
 /** A turn of the event loop takes time, so that a loop of turns cannot stop the clock. */
 const TURN_MILLIS = 0.01;
+/**
+ * In a thread, this much work passes between two readings of the clock. A slice of a snapshot ends when its time is up,
+ * so it would never end for a clock that stood still. With this value, commands can come between any few pieces.
+ */
+const THREAD_WORK_MILLIS = 1;
 
 type Callback = (...values: unknown[]) => void;
 
@@ -22,6 +27,8 @@ export class Process {
   readonly #copy: Copy;
   readonly #parent: Process | null;
   #isAlive = true;
+  /** How far the clock of a thread is ahead of the world's clock. */
+  #workedMillis = 0;
   /** The events that wait while the process is paused; null while it runs. */
   #held: (() => void)[] | null = null;
   readonly #onKill = new Set<() => void>();
@@ -48,6 +55,7 @@ export class Process {
         stdout: { writableLength: 0 },
         stderr: { writableLength: 0 },
         platform: 'linux',
+        hrtime: { bigint: () => BigInt(Math.round(world.schedule.now * 1e6)) },
         versions: { ...process.versions, node: `${this.nodeMajor}.99.0` },
         constrainedMemory: () => 0,
         memoryUsage: Object.assign(() => ({ rss: 2 ** 26 }), { rss: () => 2 ** 26 }),
@@ -71,6 +79,12 @@ export class Process {
 
   get isAlive(): boolean {
     return this.#isAlive && (this.#parent?.isAlive ?? true);
+  }
+
+  /** Returns the time on the monotonic clock. */
+  readClock(): number {
+    if (this.#parent !== null) this.#workedMillis += THREAD_WORK_MILLIS;
+    return this.world.schedule.now + this.#workedMillis;
   }
 
   get logger(): Logger {

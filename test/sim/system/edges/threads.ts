@@ -53,6 +53,7 @@ class Port extends EventEmitter {
 export const threadsOf = (owner: Process): object => ({
   resourceLimits: {},
   getEnvironmentData() {},
+  setEnvironmentData() {},
   receiveMessageOnPort(port: Port) {
     if (port.queued.length === 0 && port.listenerCount('message') > 0 && !port.isPrefetched) return undefined;
     if (port.queued.length === 0) throw new Error('a simulated thread would sleep for ever');

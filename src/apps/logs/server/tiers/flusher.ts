@@ -28,11 +28,21 @@ import { type Compaction, PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } fr
 import { type Catalog, type DataBlobUsage, decodeCatalog, encodeCatalogQuery } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
-import { DataBlobBuilder, type DataBlobBuilderHost, NotAssembled, send } from './data-blob-builder.ts';
+import { DataBlobBuilder, type DataBlobBuilderHost, send } from './data-blob-builder.ts';
 import { extentBytesOf, type FlushThresholds, maxTailBytesOf, tickMillisOf } from './flush-thresholds.ts';
 
 export type FlusherHost = DataBlobBuilderHost &
-  Pick<LogHost, 'readApplied' | 'readHint' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
+  Pick<
+    LogHost,
+    | 'readApplied'
+    | 'readHint'
+    | 'isLeader'
+    | 'loggedMillis'
+    | 'coldTier'
+    | 'logger'
+    | 'resumeWrites'
+    | 'isClusterStopping'
+  >;
 
 type Job = 'reading the catalog' | 'flushing' | 'compaction' | 'sending the catalog';
 
@@ -106,11 +116,6 @@ export class Flusher {
   #readsArchive = false;
   /** An estimate of the number of new extents that await compaction. */
   #owedExtents = 0;
-  /**
-   * Number of data blobs that this worker had to send in full, because too few scribes could assemble them from the
-   * bytes on their own disks.
-   */
-  sentDataBlobs = 0;
   /** An estimate of the size of all tails: the last measurement, plus the commands that were admitted since. */
   #tailBytes = 0;
   /** Appends wait when `#tailBytes` reaches this. Infinite until this worker leads and has measured the tails. */
@@ -127,9 +132,10 @@ export class Flusher {
     this.roleChanged();
   }
 
-  /** The errors of the jobs that are currently failing; null if none is. */
+  /** The errors of the jobs that are currently failing; null if none is, or while the cluster is being stopped. */
   get error(): string | null {
-    return this.#errors.size === 0 ? null : Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
+    if (this.#errors.size === 0 || this.#host.isClusterStopping()) return null;
+    return Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
   }
 
   get #leads(): boolean {
@@ -332,41 +338,18 @@ export class Flusher {
   }
 
   /**
-   * Advances a sweep by at most one data blob. The scribes first try to assemble the data blob from bytes on their own
-   * disks. If they cannot, the step is repeated, and this worker sends them the bytes.
+   * Advances a sweep by at most one data blob: collects plans from the state machine until the data blob is full or the
+   * sweep ends, and then carries them out.
    */
   async #step(sweep: Sweep): Promise<void> {
-    const start = sweep.next;
-    assert(start !== null, 'a sweep that has ended takes no further step');
-    try {
-      await this.#build(sweep, new DataBlobBuilder(this.#host, true));
-    } catch (error) {
-      if (!(error instanceof NotAssembled && this.#leads)) throw error;
-      this.#host.logger.info(
-        { why: error.message },
-        'the scribes could not assemble a data blob from their own disks; sending it in full',
-      );
-      sweep.next = start;
-      this.sentDataBlobs++;
-      await this.#build(sweep, new DataBlobBuilder(this.#host, false));
-    }
-  }
-
-  /** Collects plans from the state machine until `builder` is full or the sweep ends, and then carries them out. */
-  async #build(sweep: Sweep, builder: DataBlobBuilder): Promise<void> {
+    assert(sweep.next !== null, 'a sweep that has ended takes no further step');
+    const builder = new DataBlobBuilder(this.#host);
     const { isFlush, isReclaiming, victims } = sweep;
     // The planner merges only extents that are smaller than half of `extentBytes`, so with 1 it merges none.
     const extentBytes = isReclaiming ? 1 : extentBytesOf(this.#host.flushing);
     const leavesVictim = ({ extents }: Compaction): boolean => victims.includes(extents[0]!.dataBlob);
     while (sweep.next !== null && builder.freeBytes > 0) {
-      const query = {
-        isFlush,
-        isLocal: builder.isLocal,
-        victims,
-        extentBytes,
-        from: sweep.next,
-        enoughBytes: builder.freeBytes,
-      };
+      const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: builder.freeBytes };
       const start = systemClock.now();
       const nowMillis = this.#host.loggedMillis();
       const plan = PLAN.decode(await this.#host.readHint(PLAN_QUERY.encode({ ...query, nowMillis })));
@@ -379,7 +362,7 @@ export class Flusher {
     if (!isFlush) this.#readsArchive = readsArchive;
     if (readsArchive) this.#host.resumeWrites();
     if (!isFlush) this.#owedExtents = Math.max(0, this.#owedExtents - Math.max(STEP_EXTENTS, builder.extents));
-    if (this.#leads) await builder.carryOut(readsArchive);
+    if (this.#leads) await builder.carryOut();
     if (isFlush) this.#owedExtents += builder.extents;
   }
 
@@ -412,8 +395,9 @@ export class Flusher {
       return true;
     } catch (error) {
       if (!this.#leads) return false;
-      // A stopping worker refuses calls while it is still the leader. That is expected, so it is not logged.
-      const isStopping = isScriptoriumError(error) && error.code === 'CLOSED';
+      // A stopping worker refuses calls while it is still the leader, and stopped scribes store nothing. That is
+      // expected, so it is not logged.
+      const isStopping = (isScriptoriumError(error) && error.code === 'CLOSED') || this.#host.isClusterStopping();
       const why = error instanceof Error ? error.message : String(error);
       if (!this.#errors.has(job) && !isStopping)
         this.#host.logger.warn({ job, why }, 'a background job for the named logs failed, and will be retried');

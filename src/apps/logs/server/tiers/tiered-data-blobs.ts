@@ -14,7 +14,6 @@ import type { ColdTier } from '../../../../node/worker/built-in-service.ts';
 
 export class TieredDataBlobs implements DataBlobStore {
   readonly write: DataBlobStore['write'];
-  readonly assemble: DataBlobStore['assemble'];
   readonly spaceBytes: DataBlobStore['spaceBytes'];
   readonly retain: DataBlobStore['retain'];
   readonly close: DataBlobStore['close'];
@@ -29,7 +28,6 @@ export class TieredDataBlobs implements DataBlobStore {
     this.#scribes = scribes;
     this.#cold = cold;
     this.write = scribes.write.bind(scribes);
-    this.assemble = scribes.assemble.bind(scribes);
     this.spaceBytes = scribes.spaceBytes.bind(scribes);
     this.retain = scribes.retain.bind(scribes);
     this.close = scribes.close.bind(scribes);

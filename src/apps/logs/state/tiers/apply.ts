@@ -26,6 +26,8 @@ export interface Logs {
   /** True while retention is suspended after a restore. */
   readonly isHeld: boolean;
   at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Records };
+  /** Returns the records of a log for a change; null if there is no such log. */
+  recordsToChange(name: string): Records | null;
   namesFrom(name: string): Iterable<string>;
 }
 
@@ -74,6 +76,5 @@ function cut(logs: Logs, operation: Cut): Answer {
 
 /** Returns the records of the log, or null if the log was deleted or replaced by another log of the same name. */
 function recordsOf(logs: Logs, { log, id }: LogIdentity): Records | null {
-  const found = logs.at(log);
-  return id !== 0 && found.id === id ? found.records : null;
+  return logs.at(log).id === id ? logs.recordsToChange(log) : null;
 }

@@ -5,7 +5,9 @@
  * each extent, and not an array of objects. A short list is further encoded as a string, which takes a third of the
  * array's memory. Every change is also reported to the `Ledger`, which counts the bytes in use in each data blob.
  */
+
 import { type Extent, IN_MEMORY } from '../../format/tiers.ts';
+import { hashOfExtent } from '../snapshot/rows.ts';
 import type { Ledger } from './ledger.ts';
 
 const FIELD = { dataBlob: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
@@ -26,6 +28,7 @@ export class Extents {
   #stored: string | number[] = '';
   #length = 0;
   #byteLength = 0;
+  #checksum = 0;
   /**
    * An extent whose `dataBlob` is IN_MEMORY has not been flushed yet. This map holds the records of such extents, by
    * the extent's first index. Null if there is no such extent.
@@ -51,8 +54,13 @@ export class Extents {
     return this.#byteLength;
   }
 
+  /** The running checksum of all extents, against which a snapshot is checked. */
+  get checksum(): number {
+    return this.#checksum;
+  }
+
   at(position: number): Extent {
-    return this.#extentIn(this.#numbers, position * FIELDS);
+    return extentIn(this.#numbers, position * FIELDS, this.#held);
   }
 
   /** The last extent, or null if there is none. Does not decode the other extents. */
@@ -64,19 +72,12 @@ export class Extents {
     // character has a code below BASE. `ends` counts those characters.
     let start = stored.length;
     for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
-    return this.#extentIn(decodeNumbers(stored, start), 0);
+    return extentIn(decodeNumbers(stored, start), 0, this.#held);
   }
 
-  #extentIn(numbers: readonly number[], start: number): Extent {
-    const extent = {
-      dataBlob: numbers[start + FIELD.dataBlob] as number,
-      offset: numbers[start + FIELD.offset] as number,
-      firstIndex: numbers[start + FIELD.firstIndex] as number,
-      count: numbers[start + FIELD.count] as number,
-      bytes: numbers[start + FIELD.bytes] as number,
-      oldestMillis: numbers[start + FIELD.oldestMillis] as number,
-    };
-    return extent.dataBlob === IN_MEMORY ? { records: this.#held!.get(extent.firstIndex)!, ...extent } : extent;
+  /** Returns the extents as they are now. Later changes of the list do not affect the result. */
+  copy(): Iterable<Extent> {
+    return extentsIn(this.#stored.slice(), this.#held && new Map(this.#held));
   }
 
   /** The first index of each extent that is in memory, in order. */
@@ -114,9 +115,10 @@ export class Extents {
   }
 
   /** Appends an extent that lies in a data blob. */
-  push({ dataBlob, offset, firstIndex, count, bytes, oldestMillis }: Extent): void {
+  push(extent: Extent): void {
+    const { dataBlob, offset, firstIndex, count, bytes, oldestMillis } = extent;
     const added = [dataBlob, offset, firstIndex, count, bytes, oldestMillis];
-    this.#use(dataBlob, bytes);
+    this.#use(extent, 1);
     if (typeof this.#stored !== 'string') this.#stored.push(...added);
     else if (this.#length >= MAX_ENCODED) this.#stored = [...this.#numbers, ...added];
     else this.#stored = [this.#stored, encodeNumbers(added)].join(''); // With `+`, V8 would keep both parts in memory.
@@ -127,13 +129,14 @@ export class Extents {
   replace(start: number, end: number, extents: readonly Extent[]): void {
     if (start === end && extents.length === 0) return;
     const added: number[] = [];
-    for (const { dataBlob, offset, firstIndex, count, bytes, oldestMillis } of extents) {
+    for (const extent of extents) {
+      const { dataBlob, offset, firstIndex, count, bytes, oldestMillis } = extent;
       added.push(dataBlob, offset, firstIndex, count, bytes, oldestMillis);
-      this.#use(dataBlob, bytes);
+      this.#use(extent, 1);
     }
-    for (const { dataBlob, bytes, firstIndex } of this.slice(start, end)) {
-      this.#use(dataBlob, -bytes);
-      if (this.#held?.delete(firstIndex) === true && this.#held.size === 0) this.#held = null;
+    for (const extent of this.slice(start, end)) {
+      this.#use(extent, -1);
+      if (this.#held?.delete(extent.firstIndex) === true && this.#held.size === 0) this.#held = null;
     }
     for (const { firstIndex, records } of extents)
       if (records !== undefined) this.#held = (this.#held ?? new Map()).set(firstIndex, new Uint8Array(records));
@@ -146,12 +149,33 @@ export class Extents {
     this.#stored = numbers.length > MAX_ENCODED * FIELDS ? numbers : encodeNumbers(numbers);
   }
 
-  /** Updates the totals for an extent that was added (positive `bytes`) or removed (negative `bytes`). */
-  #use(dataBlob: number, bytes: number): void {
-    this.#ledger.use(dataBlob, bytes);
+  /** Updates the totals for an extent that was added, or removed if `sign` is -1. */
+  #use(extent: Extent, sign: 1 | -1): void {
+    const bytes = sign * extent.bytes;
+    this.#checksum = (this.#checksum + sign * hashOfExtent(extent)) | 0;
+    this.#ledger.use(extent.dataBlob, bytes);
     this.#ledger.extents += Math.sign(bytes);
     this.#byteLength += bytes;
   }
+}
+
+type Held = ReadonlyMap<number, Uint8Array> | null;
+
+function extentIn(numbers: readonly number[], start: number, held: Held): Extent {
+  const extent = {
+    dataBlob: numbers[start + FIELD.dataBlob] as number,
+    offset: numbers[start + FIELD.offset] as number,
+    firstIndex: numbers[start + FIELD.firstIndex] as number,
+    count: numbers[start + FIELD.count] as number,
+    bytes: numbers[start + FIELD.bytes] as number,
+    oldestMillis: numbers[start + FIELD.oldestMillis] as number,
+  };
+  return extent.dataBlob === IN_MEMORY ? { records: held!.get(extent.firstIndex)!, ...extent } : extent;
+}
+
+function* extentsIn(stored: string | readonly number[], held: Held): Generator<Extent, void> {
+  const numbers = typeof stored === 'string' ? decodeNumbers(stored) : stored;
+  for (let start = 0; start < numbers.length; start += FIELDS) yield extentIn(numbers, start, held);
 }
 
 const BASE = 128;

@@ -10,25 +10,46 @@
  */
 
 import type { DataBlobRange } from '../../../../core/types.ts';
-import type { ByteReader } from '../../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../../wire/byte-writer.ts';
+import { Checksum } from '../../../../node/machine/freezing/checksum.ts';
+import { isBoundary, type Member, Partitions } from '../../../../node/machine/freezing/partitions.ts';
+import type { FrozenState } from '../../../../node/machine/frozen-state.ts';
 import { MAX_LATER_DATA_BLOBS } from '../../../../wire/data-blob.ts';
 import type { Catalog } from '../../format/queries.ts';
 import { IN_MEMORY } from '../../format/tiers.ts';
-import type { Source } from './origins.ts';
+import { formatOf, type Head, hashOfDataBlob, type RowOf } from '../snapshot/rows.ts';
 
 const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;
 
+interface DataBlob extends Member {
+  readonly id: number;
+  bytes: number;
+  /** A snapshot leaves this out, because restoring the logs counts it again. */
+  usedBytes: number;
+  readonly hasOutOfLineValues: boolean;
+}
+
+const rowOf = ({ id, bytes, hasOutOfLineValues }: DataBlob): RowOf<'dataBlob'> => ({
+  kind: 'dataBlob',
+  id,
+  bytes,
+  hasOutOfLineValues,
+});
+const FORMAT = formatOf('the data blobs', (dataBlob: DataBlob) => [rowOf(dataBlob)]);
+
 export class Ledger {
+  /** The running checksum of all logs, against which a snapshot is checked (../snapshot/rows.ts). */
+  readonly checksumOfLogs = new Checksum();
   /** Size of all records that are in memory. */
   tailBytes = 0;
   /** Total number of extents in all logs. */
   extents = 0;
   /** Index of the log entry that contained the most recently applied operation. */
   index = 0;
-  /** The command that is being applied; null between commands. This field is not saved in snapshots. */
-  source: Source | null = null;
-  readonly #dataBlobs = new Map<number, { bytes: number; usedBytes: number; readonly hasOutOfLineValues: boolean }>();
+  /** The out-of-line value of the command that is being applied, if it has one. Not saved in snapshots. */
+  outOfLineValue: DataBlobRange | undefined;
+  readonly #dataBlobs = new Map<number, DataBlob>();
+  readonly #partitions = new Partitions(FORMAT);
+  readonly #checksum = new Checksum();
   /** The highest id of a data blob that was ever opened. */
   #lastDataBlob = 0;
   /**
@@ -49,8 +70,17 @@ export class Ledger {
     return this.tailBytes < MAX_TAIL_BYTES_FOR_COPIES;
   }
 
+  get dataBlobCount(): number {
+    return this.#dataBlobs.size;
+  }
+
   get catalog(): Catalog {
-    const dataBlobs = Array.from(this.#dataBlobs, ([id, usage]) => ({ id, ...usage }));
+    const dataBlobs = Array.from(this.#dataBlobs.values(), ({ id, bytes, usedBytes, hasOutOfLineValues }) => ({
+      id,
+      bytes,
+      usedBytes,
+      hasOutOfLineValues,
+    }));
     const { index, tailBytes } = this;
     const storedBytes = dataBlobs.reduce((sum, { usedBytes }) => sum + usedBytes, tailBytes);
     dataBlobs.sort((one, other) => one.id - other.id);
@@ -104,7 +134,11 @@ export class Ledger {
     this.openForOutOfLineValues(dataBlob, index);
     this.#outOfLineBytes = offset + length;
     const known = this.#dataBlobs.get(dataBlob);
-    if (known !== undefined) known.bytes = this.#outOfLineBytes;
+    if (known === undefined) return;
+    this.#partitions.changing(known);
+    this.#checksum.add(-hashOfDataBlob(known));
+    known.bytes = this.#outOfLineBytes;
+    this.#checksum.add(hashOfDataBlob(known));
   }
 
   /**
@@ -125,7 +159,7 @@ export class Ledger {
   commit(id: number, bytes: number, fill: () => void): boolean {
     if (!this.#writing.delete(id)) return false;
     // `use` forgets a data blob whose used bytes reach 0. Count one extra byte to prevent that during `fill`.
-    this.#dataBlobs.set(id, { bytes, usedBytes: 1, hasOutOfLineValues: false });
+    this.addDataBlob(id, bytes, false).usedBytes = 1;
     fill();
     this.use(id, -1);
     return true;
@@ -137,38 +171,49 @@ export class Ledger {
       this.tailBytes += bytes;
       return;
     }
-    if (id === this.#outOfLineDataBlob && !this.#dataBlobs.has(id))
-      this.#dataBlobs.set(id, { bytes: this.#outOfLineBytes, usedBytes: 0, hasOutOfLineValues: true });
+    if (id === this.#outOfLineDataBlob && !this.#dataBlobs.has(id)) this.addDataBlob(id, this.#outOfLineBytes, true);
     const dataBlob = this.#dataBlobs.get(id);
     if (dataBlob === undefined) throw new Error(`an extent of a named log lies in the unknown data blob ${id}`);
     dataBlob.usedBytes += bytes;
-    if (dataBlob.usedBytes === 0) this.#dataBlobs.delete(id);
+    if (dataBlob.usedBytes === 0) this.#forget(id);
   }
 
-  /** Writes the ledger to a snapshot. The used bytes are omitted, because restoring the logs recounts them. */
-  write(writer: ByteWriter): void {
-    for (const number of [
-      this.index,
-      this.#lastDataBlob,
-      this.#outOfLineDataBlob,
-      this.#writing.size,
-      ...[...this.#writing].flat(),
-    ])
-      writer.u64(number);
-    writer.u32(this.#dataBlobs.size);
-    for (const [id, { bytes, hasOutOfLineValues }] of this.#dataBlobs) {
-      writer.u64(id);
-      writer.u32(bytes);
-      writer.u8(Number(hasOutOfLineValues));
-    }
+  /** Enters a data blob, of which no bytes are used yet. */
+  addDataBlob(id: number, bytes: number, hasOutOfLineValues: boolean): { usedBytes: number } {
+    const dataBlob = { id, bytes, usedBytes: 0, hasOutOfLineValues, partition: null, slot: 0, freezes: 0 };
+    this.#forget(id);
+    this.#dataBlobs.set(id, dataBlob);
+    this.#partitions.add(dataBlob, isBoundary(id));
+    this.#checksum.add(hashOfDataBlob(dataBlob));
+    return dataBlob;
   }
 
-  restore(reader: ByteReader): void {
-    this.index = reader.u64();
-    this.#lastDataBlob = reader.u64();
-    this.#outOfLineDataBlob = reader.u64();
-    for (let left = reader.u64(); left > 0; left--) this.#writing.set(reader.u64(), reader.u64());
-    for (let left = reader.u32(); left > 0; left--)
-      this.#dataBlobs.set(reader.u64(), { bytes: reader.u32(), usedBytes: 0, hasOutOfLineValues: reader.flag() });
+  #forget(id: number): void {
+    const dataBlob = this.#dataBlobs.get(id);
+    if (dataBlob === undefined) return;
+    this.#dataBlobs.delete(id);
+    this.#partitions.remove(dataBlob);
+    this.#checksum.add(-hashOfDataBlob(dataBlob));
+  }
+
+  /** The ledger's part of the head of a snapshot. */
+  get head(): Head['ledger'] {
+    const writing = Array.from(this.#writing, ([id, later]) => ({ id, later }));
+    return { index: this.index, lastDataBlob: this.#lastDataBlob, outOfLineDataBlob: this.#outOfLineDataBlob, writing };
+  }
+
+  get rows(): RowOf<'dataBlob'>[] {
+    return Array.from(this.#dataBlobs.values(), rowOf);
+  }
+
+  freeze(): FrozenState {
+    return this.#partitions.freeze(this.#checksum.value);
+  }
+
+  restore({ index, lastDataBlob, outOfLineDataBlob, writing }: Head['ledger']): void {
+    this.index = index;
+    this.#lastDataBlob = lastDataBlob;
+    this.#outOfLineDataBlob = outOfLineDataBlob;
+    for (const { id, later } of writing) this.#writing.set(id, later);
   }
 }

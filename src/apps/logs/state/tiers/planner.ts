@@ -97,11 +97,11 @@ class Planner {
       if (firstIndex < start) continue;
       if (this.#isFull) return firstIndex;
       const extent = records.ownPartOf(records.positionOf(firstIndex));
-      this.#flushRun(identity, records, firstIndex, [recordsOf(extent, extent.records!)]);
+      this.#flushRun(identity, firstIndex, [recordsOf(extent, extent.records!)]);
     }
     for (let firstIndex = Math.max(start, tail.firstIndex); firstIndex < tail.nextIndex; ) {
       if (this.#isFull) return firstIndex;
-      firstIndex += this.#flushRun(identity, records, firstIndex, [
+      firstIndex += this.#flushRun(identity, firstIndex, [
         ...tail.read(firstIndex, Number.POSITIVE_INFINITY, this.#extentBytes),
       ]);
     }
@@ -109,7 +109,7 @@ class Planner {
   }
 
   /** Plans to flush the consecutive records in `parts` as one extent, and returns their number. */
-  #flushRun({ log, id }: LogIdentity, { origins }: Records, firstIndex: number, parts: readonly Uint8Array[]): number {
+  #flushRun({ log, id }: LogIdentity, firstIndex: number, parts: readonly Uint8Array[]): number {
     let count = 0;
     let bytes = 0;
     for (const part of parts) {
@@ -117,8 +117,7 @@ class Planner {
       bytes += part.length;
     }
     const move = { log, id, firstIndex, count, bytes, oldestMillis: recordTime(parts[0]!, 0) };
-    const planned = this.#query.isLocal ? (origins?.planFor(firstIndex, count, parts) ?? null) : null;
-    this.#plan.flushes.push({ move, isPlan: planned !== null, content: planned ?? joined(parts) });
+    this.#plan.flushes.push({ move, content: joined(parts) });
     this.#count(bytes);
     return count;
   }
@@ -136,8 +135,7 @@ class Planner {
     for (let position = records.positionOf(trim?.firstIndex ?? start); position < records.extents.length; ) {
       if (this.#isFull) return records.extents.at(position).firstIndex;
       const extents = this.#compactionAt(records, position);
-      const hasForeignEnd = extents.some((_, at) => records.hasForeignEnd(position + at));
-      if (extents.length > 0) this.#plan.compactions.push({ extents, hasForeignEnd, ...identity });
+      if (extents.length > 0) this.#plan.compactions.push({ extents, ...identity });
       for (const { bytes } of extents) this.#count(bytes);
       position += Math.max(1, extents.length);
       this.#visits++;
@@ -191,7 +189,6 @@ keepShape(
   new Planner(
     {
       isFlush: true,
-      isLocal: true,
       victims: [],
       extentBytes: 1,
       from: SWEEP_START,

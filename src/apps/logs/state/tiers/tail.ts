@@ -2,7 +2,12 @@
  * The tail of a named log: its newest records, which stay in the state machine's memory until the leader flushes them
  * to a data blob. The records are encoded back to back (see ../../format/records.ts) in a few buffers, called chunks,
  * because an object for each record would take more memory than most records do.
+ *
+ * The bytes of a record are never overwritten: a chunk that grows or shrinks gets a new buffer. A frozen state relies on
+ * that, and keeps views of the chunks in place of copies.
  */
+import { mixNumber, mixWord } from '../../../../node/machine/freezing/checksum.ts';
+import { u32At } from '../../../../wire/byte-reader.ts';
 import { putU32, putU64 } from '../../../../wire/byte-writer.ts';
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../format/records.ts';
 import { countWhile } from '../count-while.ts';
@@ -24,6 +29,29 @@ interface Chunk {
   /** Where the records begin and end in `bytes`. */
   start: number;
   end: number;
+  /** The sum of `hashOf` over the records. */
+  checksum: number;
+}
+
+/** Consecutive records, of which the first has the index `firstIndex`. */
+export interface Run {
+  readonly firstIndex: number;
+  readonly records: Uint8Array;
+}
+
+/**
+ * A record's term in the checksum of its tail. It leaves out the content, because hashing that would slow down every
+ * append. The content never changes, and the check of a snapshot compares it byte by byte.
+ */
+const hashOf = (index: number, length: number, millis: number): number =>
+  mixNumber(mixWord(mixWord(0, index), length), millis);
+
+/** Returns what these records add to the checksum of their tail. */
+export function checksumOfRecords({ firstIndex, records }: Run): number {
+  let sum = 0;
+  for (let at = 0, index = firstIndex; at < records.length; at = recordAfter(records, at), index++)
+    sum = (sum + hashOf(index, u32At(records, at), recordTime(records, at))) | 0;
+  return sum;
 }
 
 /** Shared by all empty tails to save memory, since most tails are empty most of the time. It must never be modified. */
@@ -34,6 +62,7 @@ export class Tail {
   #firstIndex = 1;
   #nextIndex = 1;
   #byteLength = 0;
+  #checksum = 0;
 
   /** Index of the oldest record; if there is none, the index that the next one gets. */
   get firstIndex(): number {
@@ -47,6 +76,11 @@ export class Tail {
   /** Bytes of all records with their headers. */
   get byteLength(): number {
     return this.#byteLength;
+  }
+
+  /** The running checksum of all records, against which a snapshot is checked. */
+  get checksum(): number {
+    return this.#checksum;
   }
 
   append(record: Uint8Array, timestampMillis: number): void {
@@ -65,7 +99,7 @@ export class Tail {
     putU32(bytes, end, length);
     putU64(bytes, end + 4, timestampMillis);
     chunk.end += size;
-    this.#nextIndex++;
+    this.#count(chunk, hashOf(this.#nextIndex++, length, timestampMillis));
     this.#byteLength += size;
     return chunk;
   }
@@ -76,7 +110,10 @@ export class Tail {
     if (first <= this.#firstIndex) return;
     this.#firstIndex = first;
     const dropped = first === this.#nextIndex ? this.#chunks.length : this.#chunkOf(first);
-    for (const { start, end } of this.#chunks.splice(0, dropped)) this.#byteLength -= end - start;
+    for (const chunk of this.#chunks.splice(0, dropped)) {
+      this.#byteLength -= chunk.end - chunk.start;
+      this.#count(chunk, -chunk.checksum);
+    }
     const chunk = this.#chunks[0];
     if (chunk === undefined) {
       this.#chunks = NO_CHUNKS;
@@ -84,6 +121,8 @@ export class Tail {
     }
     const start = offsetOf(chunk, first);
     this.#byteLength -= start - chunk.start;
+    const { firstIndex, bytes } = chunk;
+    this.#count(chunk, -checksumOfRecords({ firstIndex, records: bytes.subarray(chunk.start, start) }));
     chunk.start = start;
     chunk.firstIndex = first;
     if (capacityFor(chunk.end - start) < chunk.bytes.length) resize(chunk, chunk.end - start);
@@ -139,32 +178,32 @@ export class Tail {
     }
   }
 
-  /** Number of pieces that `snapshot` yields. */
-  get chunkCount(): number {
-    return this.#chunks.length;
+  /** Returns all records, as one view for each chunk. The views stay valid when the tail changes. */
+  runs(): Run[] {
+    return this.#chunks.map(({ firstIndex, bytes, start, end }) => ({
+      firstIndex,
+      records: bytes.subarray(start, end),
+    }));
   }
 
-  *snapshot(): Generator<Uint8Array, void> {
-    for (const { bytes, start, end } of this.#chunks) yield bytes.subarray(start, end);
-  }
-
-  /**
-   * Fills an empty tail with the pieces that `snapshot` yielded. The first record gets the index `firstIndex`. Throws
-   * if a piece does not consist of whole records.
-   */
-  restore(firstIndex: number, pieces: Iterable<Uint8Array>): void {
+  /** Fills an empty tail. The first record gets the index `firstIndex`. */
+  restore(firstIndex: number, runs: Iterable<Uint8Array>): void {
     this.#firstIndex = firstIndex;
     this.#nextIndex = firstIndex;
-    for (const piece of pieces) {
-      const bytes = Buffer.allocUnsafeSlow(piece.length);
-      bytes.set(piece);
-      const chunk = { firstIndex: this.#nextIndex, bytes, start: 0, end: bytes.length };
-      let at = 0;
-      for (; at + RECORD_HEADER_BYTES <= bytes.length; at = after(chunk, at)) this.#nextIndex++;
-      if (at !== bytes.length || at === 0) throw new Error('the snapshot has a damaged record of a named log');
-      this.#add(chunk);
-      this.#byteLength += bytes.length;
-    }
+    for (const records of runs) this.appendRun(records);
+  }
+
+  /** Appends a copy of encoded records. Throws if the bytes do not consist of whole records. */
+  appendRun(records: Uint8Array): void {
+    const bytes = Buffer.allocUnsafeSlow(records.length);
+    bytes.set(records);
+    const chunk = { firstIndex: this.#nextIndex, bytes, start: 0, end: bytes.length, checksum: 0 };
+    let at = 0;
+    for (; at + RECORD_HEADER_BYTES <= bytes.length; at = after(chunk, at)) this.#nextIndex++;
+    if (at !== bytes.length || at === 0) throw new Error('the snapshot has a damaged record of a named log');
+    this.#add(chunk);
+    this.#byteLength += bytes.length;
+    this.#count(chunk, checksumOfRecords({ firstIndex: chunk.firstIndex, records: bytes }));
   }
 
   /** Returns the last chunk, after growing it or adding a new one if it has no room for `size` more bytes. */
@@ -182,9 +221,20 @@ export class Tail {
     // Size the new chunk in proportion to the tail. Growing every chunk from a single record would take many
     // allocations.
     const capacity = Math.max(size, Math.min(CHUNK_BYTES, Math.floor(this.#byteLength * (GROWTH - 1))));
-    const chunk = { firstIndex: this.#nextIndex, bytes: Buffer.allocUnsafeSlow(capacity), start: 0, end: 0 };
+    const chunk = {
+      firstIndex: this.#nextIndex,
+      bytes: Buffer.allocUnsafeSlow(capacity),
+      start: 0,
+      end: 0,
+      checksum: 0,
+    };
     this.#add(chunk);
     return chunk;
+  }
+
+  #count(chunk: Chunk, term: number): void {
+    chunk.checksum = (chunk.checksum + term) | 0;
+    this.#checksum = (this.#checksum + term) | 0;
   }
 
   #add(chunk: Chunk): void {

@@ -1,0 +1,218 @@
+/**
+ * Follows the event log of one sending shard, and proposes its events to one receiving shard. service.ts explains the
+ * model. A follower keeps nothing that matters: after any failure it begins again at the receiver's cursor.
+ */
+import { crc32 } from 'node:zlib';
+import { shardOf } from '../../../base/shard-of.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
+import { asJson } from '../../logs/client/decoder.ts';
+import { WAIT_MILLIS } from '../../logs/client/long-polls.ts';
+import { readPage } from '../../logs/client/page-fetcher.ts';
+import { Position } from '../../logs/client/position.ts';
+import { logIdAt } from '../../logs/format/epochs.ts';
+import type { LogRecord, Page } from '../../logs/format/queries.ts';
+import { resultOf } from '../client/outcomes.ts';
+import { decodeOutcomes } from '../format/calls.ts';
+import { encodeValue } from '../values/index.ts';
+import { readCursors } from './client.ts';
+import {
+  DELIVER,
+  type Deliver,
+  EVENT_HEAD_BYTES,
+  isEnded,
+  isSamePlace,
+  MAX_DELIVERED_BYTES,
+  MAX_DELIVERED_EVENTS,
+  ORIGINS_PER_SHARD,
+  type Place,
+  type Progress,
+  progressIn,
+} from './format.ts';
+import type { Receive, Receiving } from './options.ts';
+import type { SourceState } from './status.ts';
+
+/** Events for other shards move the cursor at most this often, because each move is an entry in the receiver's log. */
+const SAVE_MILLIS = 1000;
+const READ_MILLIS = WAIT_MILLIS + 5000;
+
+/** The receiving shard. */
+export interface Receiver extends Pick<Receiving, 'position' | 'shards'> {
+  readonly client: LogService;
+  loggedMillis(): number;
+}
+
+/** The sending shard. */
+export interface Sender {
+  readonly client: Pick<LogService, 'read'>;
+  /** The number of the shard in the cluster. */
+  readonly shard: number;
+}
+
+/** What one page of the source delivers. `cause` says what the obstacle is. */
+type Step = Pick<Deliver, 'to' | 'obstacle' | 'events'> & { readonly cause?: unknown };
+
+export class Follower {
+  readonly #receive: Receive;
+  readonly #receiver: Receiver;
+  readonly #sender: Sender;
+  readonly #origin: number;
+  readonly #state: SourceState;
+
+  /** The follower keeps `state` up to date. */
+  constructor(receive: Receive, receiver: Receiver, sender: Sender, state: SourceState) {
+    this.#receive = receive;
+    this.#receiver = receiver;
+    this.#sender = sender;
+    this.#origin = sender.shard * ORIGINS_PER_SHARD + (receive.key === undefined ? 0 : crc32(receive.key));
+    this.#state = state;
+  }
+
+  /** Delivers until something goes wrong, and rejects with the reason. Resolves if somebody else has moved the cursor. */
+  async follow(signal: AbortSignal): Promise<void> {
+    for await (const _ of this.#pages(signal, true));
+  }
+
+  /** Like `follow`, but ends at the end of the source. Resolves with whether any event was for the receiving shard. */
+  async catchUp(): Promise<boolean> {
+    let hasDelivered = false;
+    for await (const count of this.#pages(new AbortController().signal, false)) {
+      hasDelivered ||= count > 0;
+      if (this.#state.waiting === 0) break;
+    }
+    return hasDelivered;
+  }
+
+  /** Deals with one page of the source after the other, and yields how many of its events were delivered. */
+  async *#pages(signal: AbortSignal, mayWait: boolean): AsyncGenerator<number, void> {
+    const state = this.#state;
+    const { client, loggedMillis } = this.#receiver;
+    const ask = (query: Uint8Array) => this.#sender.client.read(query, { signal, deadlineMillis: READ_MILLIS });
+    let progress = progressIn(await readCursors(client, { signal }), state.source);
+    state.stuckAt = progress.obstacle?.index ?? null;
+    /** The last record that was read. All records between the cursor and this one are for other shards. */
+    let seen = { ...progress.cursor, origin: progress.cursor.origin || this.#origin };
+    let savedAt = Number.NEGATIVE_INFINITY;
+    // The first read does not wait, so that a gap is found at once.
+    for (let waitMillis = 0; ; waitMillis = seen.index > progress.cursor.index ? SAVE_MILLIS : WAIT_MILLIS) {
+      signal.throwIfAborted();
+      const position = new Position(this.#receive.event, seen.index + 1, 0, seen.logId);
+      const page = await readPage(ask, position.query(mayWait ? waitMillis : 0, MAX_DELIVERED_EVENTS));
+      const step = this.#gapIn(page, position, seen) ?? this.#stepThrough(page, seen, progress.obstacle !== null);
+      state.waiting = Math.max(0, page.nextIndex - 1 - seen.index);
+      state.behindSinceMillis = page.records[0]?.timestampMillis ?? state.behindSinceMillis;
+      const isDue = step.to.index > progress.cursor.index && loggedMillis() - savedAt >= SAVE_MILLIS;
+      const isNews =
+        step.obstacle === null ? progress.obstacle !== null : !isSamePlace(progress.obstacle, step.obstacle);
+      if (step.events.length > 0 || isDue || isNews) {
+        const next = await this.#propose(progress.cursor, step, signal);
+        if (next === null) return;
+        progress = next;
+        savedAt = loggedMillis();
+      }
+      if (step.obstacle !== null) throw step.cause;
+      seen = step.to;
+      state.waiting = page.nextIndex - 1 - seen.index;
+      state.failures = 0;
+      state.cause = null;
+      if (state.waiting === 0) state.behindSinceMillis = null;
+      yield step.events.length;
+    }
+  }
+
+  /**
+   * Resolves with the new progress, or with null if the cursor was not at `from`. Rejects if a call has failed.
+   *
+   * Each event gets a log entry of its own, so that an operator who skips an entry gives up no other event. The entries
+   * are proposed together. Each begins where the previous entry ends, so none takes effect after an entry that has failed.
+   */
+  async #propose(from: Place, { to, obstacle, events }: Step, signal: AbortSignal): Promise<Progress | null> {
+    const { command } = this.#receive;
+    const ends = [...events.slice(0, -1).map(({ logId, index }) => ({ origin: to.origin, logId, index })), to];
+    const commands = ends.map((end, at) =>
+      DELIVER.encode({
+        source: this.#state.source,
+        command,
+        from: ends[at - 1] ?? from,
+        to: end,
+        obstacle: end === to ? obstacle : null,
+        events: events.slice(at, at + 1),
+      }),
+    );
+    const answers = await Promise.allSettled(commands.map((bytes) => this.#receiver.client.propose(bytes, { signal })));
+    let progress: Progress | null = null;
+    for (const answer of answers) {
+      if (answer.status === 'rejected') throw answer.reason;
+      const [first, last] = decodeOutcomes(answer.value.result, 2);
+      progress = resultOf(command, first!) as Progress;
+      this.#state.stuckAt = progress.obstacle?.index ?? null;
+      if (resultOf(command, last!) !== true) return null;
+      if (events.length > 0) this.#state.failures = 0;
+    }
+    return progress;
+  }
+
+  /** Returns the step that reports the obstacle if `page` does not continue at `seen`, and otherwise null. */
+  #gapIn(page: Page, position: Position, seen: Place): Step | null {
+    const { from, event } = this.#receive;
+    if (page.id === 0) throw new Error(`${from} has no event log ${event}; declare it in the machine's \`events\``);
+    const stopAt = (index: number, cause: Error): Step => {
+      const obstacle = { origin: this.#origin, logId: logIdAt(page, index), index };
+      return { to: seen, obstacle, events: [], cause };
+    };
+    if (Math.floor(seen.origin / ORIGINS_PER_SHARD) !== this.#sender.shard)
+      return stopAt(0, new Error(`the machine ${from} was deleted and created again, so events may have been lost`));
+    const gap = position.gapBefore(page);
+    if (gap?.code === 'RANGE_GONE') return stopAt(page.firstIndex - 1, gap);
+    if (gap !== null) {
+      // Ids only grow. So the first epoch with a higher id than the cursor's begins where the two histories part.
+      const epochs = [{ id: page.id, firstIndex: 1 }, ...page.epochs];
+      const parting = epochs.find(({ id }) => id > seen.logId)?.firstIndex ?? 1;
+      return stopAt(Math.min(parting - 1, seen.index), gap);
+    }
+    if (seen.origin === this.#origin) return null;
+    if (isEnded(seen)) return stopAt(seen.index, new Error('this delivery was ended; a skip resumes it at its cursor'));
+    const risk = 'an event that only some shards have passed would be delivered twice or never';
+    return stopAt(seen.index, new Error(`the option \`key\` has changed, so ${risk}`));
+  }
+
+  /**
+   * Picks the events of `page` that are for the receiving shard, up to MAX_DELIVERED_BYTES in all. While the
+   * delivery is stuck, it picks only one, so that the retries do not fill the receiver's log.
+   */
+  #stepThrough({ records }: Page, seen: Place, isStuck: boolean): Step {
+    const events: Deliver['events'][number][] = [];
+    let to = seen;
+    let bytes = 0;
+    for (const record of records) {
+      const place = { origin: this.#origin, logId: record.logId, index: record.index };
+      let input: Uint8Array | null;
+      try {
+        input = this.#inputOf(record);
+      } catch (cause) {
+        return { to, obstacle: place, events, cause };
+      }
+      if (input !== null) {
+        bytes += EVENT_HEAD_BYTES + input.length;
+        if (bytes > MAX_DELIVERED_BYTES || (isStuck && events.length > 0)) break;
+        events.push({ logId: record.logId, index: record.index, input });
+      }
+      to = place;
+    }
+    return { to, obstacle: null, events };
+  }
+
+  /** Returns the input for the command, or null if the event is for another shard. Throws if the event is unusable. */
+  #inputOf({ bytes }: LogRecord): Uint8Array | null {
+    const { key } = this.#receive;
+    const { position, shards } = this.#receiver;
+    const event = asJson(bytes);
+    if (key !== undefined) {
+      const value: unknown = Object(event)[key];
+      if (typeof value !== 'string') throw new Error(`the field ${key} of the event does not hold a string`);
+      if (shardOf(value, shards) !== position) return null;
+    }
+    const input = encodeValue(event, 'input');
+    if (EVENT_HEAD_BYTES + input.length <= MAX_DELIVERED_BYTES) return input;
+    throw new Error(`the event has ${input.length} bytes, which is too large for a command`);
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * Keeps holes out of the logs of a `DurableLog`.
+ *
+ * Callers start many changes before they await any, because that is fast. If one of those changes were refused and a
+ * later one stored, the log could hold a commit record without the records that it commits. Two rules prevent that:
+ *
+ * 1. A change is never refused because the disk is slow. It waits in the directory's `ChangeQueue`, and so does every
+ *    later change.
+ * 2. A change that is refused for any other reason stops its log (`ChangeOrder`). Every later change of that log fails
+ *    too, until the refusal has been reported to its caller. A change after that is a decision of a caller who knows.
+ *
+ * The obvious moment to report a refusal is at once, but that is too early. A producer that awaits its appends in order
+ * would still be busy with older appends, and would start new ones before it looked at the refused one. So a refusal is
+ * reported only after all earlier changes have settled, and their callers have run.
+ */
+import { systemClock } from '../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
+import { Ticks } from '../base/ticks.ts';
+import { rejected, type TickCommit } from './tick-commit.ts';
+
+/** Rejects the promise of a call, by resolving it with a rejected promise. See `Resolve` in tick-commit.ts. */
+type Fail = (rejection: Promise<never>) => void;
+
+/** Something that waits for its turn. `bytes` is the room that it needs, which is 0 for anything but an append. */
+interface Turn {
+  readonly bytes: number;
+  readonly run: () => void;
+  next: Turn | null;
+}
+
+/** The changes to all logs of one directory that wait for room, oldest first. */
+export class ChangeQueue {
+  readonly ticks = new Ticks();
+  readonly #commit: TickCommit;
+  #first: Turn | null = null;
+  #last: Turn | null = null;
+  #waitingBytes = 0;
+  #isClosed = false;
+
+  constructor(commit: TickCommit) {
+    this.#commit = commit;
+  }
+
+  /** Size of the entries that wait. */
+  get waitingBytes(): number {
+    return this.#waitingBytes;
+  }
+
+  /** True once `close` was called, even if changes still wait. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** True if a change that needs `bytes` of room cannot be made now. */
+  mustWait(bytes: number): boolean {
+    return this.#first !== null || (bytes > 0 && !this.#commit.hasRoom);
+  }
+
+  /** Calls `run` when all earlier changes have had their turn, which may be now. `run` must not throw. */
+  inTurn(bytes: number, run: () => void): void {
+    if (!this.mustWait(bytes)) {
+      run();
+      return;
+    }
+    const turn: Turn = { bytes, run, next: null };
+    if (this.#last === null) this.#first = turn;
+    else this.#last.next = turn;
+    this.#last = turn;
+    this.#waitingBytes += bytes;
+  }
+
+  /** Calls `callback` when all earlier changes have settled, and the promise callbacks of their callers have run. */
+  afterEarlier(callback: () => void): void {
+    this.inTurn(0, () => this.#commit.afterSettled(() => systemClock.soon(callback)));
+  }
+
+  /** Gives waiting changes their turn while there is room. Call this whenever `TickCommit.hasRoom` may have changed. */
+  advance(): void {
+    for (let turn = this.#first; turn !== null && (turn.bytes === 0 || this.#commit.hasRoom); turn = this.#first) {
+      this.#first = turn.next;
+      if (turn.next === null) this.#last = null;
+      turn.next = null;
+      this.#waitingBytes -= turn.bytes;
+      turn.run();
+    }
+  }
+
+  /** Accepts no more changes, and calls `close` when those that wait have had their turn. */
+  close(close: () => void): void {
+    this.#isClosed = true;
+    this.inTurn(0, close);
+  }
+}
+
+/**
+ * The one kind of refusal that does not stop a change, if the change is the first of its log in its tick. Such a change
+ * is not part of the burst that was refused.
+ * - `index-taken`, for an append with `at`. Otherwise the loser of a race would make the winner's next append fail.
+ * - `shortage`, for a truncation. Otherwise writers that keep retrying could block the way out of a full disk.
+ */
+export type Exemption = 'index-taken' | 'shortage' | null;
+
+const isShortage = ({ code }: ScriptoriumError): boolean => code === 'NO_SPACE' || code === 'RESOURCE_EXHAUSTED';
+
+/** A refusal that has not been reported yet, and the calls that fail with it, in order. */
+interface Stop {
+  readonly cause: unknown;
+  readonly calls: { readonly fail: Fail; readonly error: unknown }[];
+  /** The error for the later changes. They share it, because a burst may have millions. */
+  laterError: ScriptoriumError | null;
+}
+
+/** The order of the changes to one log. */
+export class ChangeOrder {
+  readonly #queue: ChangeQueue;
+  readonly #commit: TickCommit;
+  #stop: Stop | null = null;
+  /** The tick of the newest call. */
+  #tick = -1;
+
+  constructor(queue: ChangeQueue, commit: TickCommit) {
+    this.#queue = queue;
+    this.#commit = commit;
+  }
+
+  /** True while a refusal waits to be reported. */
+  get isStopped(): boolean {
+    return this.#stop !== null;
+  }
+
+  /** Call this first for each change. Returns the exemption that the change really has. Throws CLOSED. */
+  enter(exemption: Exemption): Exemption {
+    if (this.#queue.isClosed) throw this.#commit.refusal ?? closed();
+    const previous = this.#tick;
+    this.#tick = this.#queue.ticks.current();
+    return previous === this.#tick ? null : exemption;
+  }
+
+  /** True if the change must be passed to `wait`. A change that is bound to fail does not wait. */
+  mustWait(bytes: number, exemption: Exemption): boolean {
+    return this.#queue.mustWait(bytes) && !this.#stops(exemption);
+  }
+
+  /** Calls `run` at the change's turn. If `run` throws, the change is refused. */
+  wait(bytes: number, fail: Fail, run: () => void): void {
+    this.#queue.inTurn(bytes, () => {
+      try {
+        run();
+      } catch (error) {
+        this.refuse(fail, error);
+      }
+    });
+  }
+
+  /** Throws if the change must fail because of an earlier one. Call this right before the change is made. */
+  check(exemption: Exemption): void {
+    if (this.#commit.refusal !== null) throw this.#commit.refusal;
+    const stop = this.#stop;
+    if (stop === null || !this.#stops(exemption)) return;
+    stop.laterError ??= behind(stop.cause);
+    throw stop.laterError;
+  }
+
+  /**
+   * Makes a change that is not an append. `prepare` runs now: it validates and copies the arguments, and returns the
+   * function that makes the change at its turn. `bytes` is the room that the change waits for.
+   */
+  change(exemption: Exemption, prepare: () => () => Promise<void> | undefined, bytes = 0): Promise<void> {
+    return new Promise((resolve) => {
+      try {
+        const granted = this.enter(exemption);
+        const apply = prepare();
+        const run = (): void => {
+          this.#commit.submit(); // The journal may refuse the appends that are staged, and they are earlier.
+          this.check(granted);
+          resolve(apply());
+        };
+        if (this.mustWait(bytes, granted)) this.wait(bytes, resolve, run);
+        else run();
+      } catch (error) {
+        this.refuseInTurn(resolve, error);
+      }
+    });
+  }
+
+  /** Refuses a change that was just called. Earlier changes that still wait for room are not affected. */
+  refuseInTurn(fail: Fail, error: unknown): void {
+    if (this.#stop === null) this.#queue.inTurn(0, () => this.refuse(fail, error));
+    else this.refuse(fail, error);
+  }
+
+  /** Refuses a change whose turn has come, and stops the log until the refusal is reported. */
+  refuse(fail: Fail, error: unknown): void {
+    if (this.#stop !== null) {
+      this.#stop.calls.push({ fail, error });
+      return;
+    }
+    const stop: Stop = { cause: error, calls: [{ fail, error }], laterError: null };
+    this.#stop = stop;
+    this.#queue.afterEarlier(() => {
+      this.#stop = null;
+      for (const call of stop.calls) call.fail(rejected(call.error));
+    });
+  }
+
+  #stops(exemption: Exemption): boolean {
+    if (this.#stop === null) return false;
+    const { cause } = this.#stop;
+    if (exemption === null || !isScriptoriumError(cause)) return true;
+    return exemption === 'shortage' ? !isShortage(cause) : cause.code !== 'INDEX_TAKEN';
+  }
+}
+
+export const closed = (): ScriptoriumError => new ScriptoriumError('CLOSED', 'the log was closed');
+
+/** Returns the error for a change behind a refused one. A full disk is the reason for both, so it keeps its code. */
+function behind(cause: unknown): ScriptoriumError {
+  if (isScriptoriumError(cause) && isShortage(cause)) return cause;
+  const why = cause instanceof Error ? cause.message : String(cause);
+  const message = `nothing was changed, because an earlier change to this log was refused (${why})`;
+  return new ScriptoriumError('EARLIER_FAILED', `${message}; repeat this call if it does not depend on that change`, {
+    cause,
+  });
+}

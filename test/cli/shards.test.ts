@@ -1,0 +1,126 @@
+/** Runs named machines with `node --serve` and `worker --serve`, and operates their shards from the command line. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { serveOption } from '../../src/cli/options/serve.ts';
+import { deleteMachine, listMachines } from '../../src/index.ts';
+import { freePorts } from '../../src/net/free-ports.ts';
+import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
+import { checkHealth } from '../../src/ops/operator/health/checker.ts';
+import { ClusterWatch } from '../../src/ops/operator/monitor/cluster-status.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { writeTree } from '../harness/temporary.ts';
+import { firstLine, start, succeed } from './program.ts';
+
+const PATIENCE_MILLIS = 120_000;
+
+test('--serve takes a name, a module and settings', () => {
+  assert.deepEqual(serveOption.parse(['seats=./a=b.js,shards=8,only=6+0-2,quota=2GiB'])[0], {
+    name: 'seats',
+    module: './a=b.js',
+    shards: 8,
+    only: [0, 1, 2, 6],
+    settings: undefined,
+    quotaBytes: 2 ** 31,
+    memoryBytes: undefined,
+  });
+  const malformed = [
+    './a.js',
+    '0=a',
+    'a=a,b=b',
+    'a=a;a=b',
+    'a=a,shards=65',
+    'a=a,only=1',
+    'a=a,shards=4,only=3-1',
+    'a=a,quota=5',
+  ];
+  for (const text of malformed) assert.throws(() => serveOption.parse(text), / is not /, text);
+});
+
+/** Version 2 cannot migrate a count of 1. */
+const counter = (version: number): string => `import { defineMachine } from 'scriptorium/machine';
+  export default defineMachine({
+    name: 'counter', version: ${version}, state: () => ({ count: 0 }),
+    ${version === 1 ? '' : "migrations: { 2(old) { if (old.count === 1) throw new Error('unlucky'); return old; } },"}
+    commands: (command) => ({ add: command((state) => ++state.count) }),
+  });`;
+
+test('the command line serves, shows and changes the shards of a named machine', async (context) => {
+  const home = writeTree({ 'one.mjs': counter(1), 'two.mjs': counter(2) });
+  const [admin = '', listen = '', other = ''] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const cluster = ['--cluster', join(home, 'data', 'cluster.json')];
+  const serve = (settings: string) => ['--serve', `seats=${join(home, 'one.mjs')},${settings}`];
+  const patient = ['--election-timeout-millis', '5000'];
+  const launch = async (...args: string[]) => {
+    const server = start(...args, ...patient);
+    context.after(() => server.kill('SIGKILL'));
+    await firstLine(server);
+    return server;
+  };
+  const run = (...args: string[]) => succeed(...args, ...cluster);
+  const fail = async (...args: string[]) => {
+    const { code, stdout, stderr } = await scriptorium(...args, ...cluster);
+    assert.notEqual(code, 0, stdout);
+    return stdout + stderr;
+  };
+  await launch('node', '--dir', join(home, 'data'), '--admin', admin, ...serve('shards=2,only=0'));
+  const peers = (await readClusterFile(cluster[1]!)).scribes.map(({ address }) => address);
+  const poll = () => new ClusterWatch().poll({ scribes: peers, workers: [] });
+  const alarmsAre = (wanted: string) =>
+    until(
+      `the alarms "${wanted}"`,
+      async () => {
+        const found = await poll();
+        const codes = checkHealth({ cluster: found }).flatMap(({ severity, code }) => (severity === 'bad' ? code : []));
+        return (found.shards !== undefined && codes.join() === wanted) || undefined;
+      },
+      PATIENCE_MILLIS,
+    );
+
+  await context.test('status has a line for each shard, and fails while a shard has no worker', async () => {
+    await alarmsAre('shard-without-worker');
+    const printed = await fail('status');
+    assert.match(printed, /^seats\/1 +no worker +none +0 /m);
+    assert.match(printed, /NO_LEADER: shard seats\/1: no running worker/);
+  });
+
+  const worker = await launch('worker', ...cluster, '--id', 'w', '--listen', listen, ...serve('shards=2,only=1'));
+  await alarmsAre('');
+
+  await context.test('the metrics and the dashboard have the shards', async () => {
+    await run('machines', 'quota', 'seats', '2GiB');
+    const metrics = () => fetch(`http://${admin}/metrics`).then((response) => response.text());
+    const quota = `scriptorium_shard_quota_bytes{shard="seats/1"} ${2 ** 31}\n`;
+    const text = await until(
+      'the quota',
+      async () => [await metrics()].find((all) => all.includes(quota)),
+      PATIENCE_MILLIS,
+    );
+    assert.match(text, /^scriptorium_worker_applied_index\{shard="seats\/0"\} /m);
+    assert.doesNotMatch(text, /^scriptorium_(info|scribe_free_bytes)\{.*shard/m);
+    const { shards } = (await (await fetch(`http://${admin}/cluster`)).json()) as { shards?: { rows: unknown[] } };
+    assert.equal(shards?.rows.length, 2);
+  });
+
+  await context.test('a rollback of a machine passes over a shard that the deploy has not reached', async () => {
+    await run('upgrade-code', '--machine', join(home, 'two.mjs'), '--shard', 'seats/1');
+    assert.match(await run('rollback', '1', '--shard', 'seats', '--dry-run'), /^seats\/1: would roll back/);
+  });
+
+  await context.test('a worker with another number of shards exits', async () => {
+    const printed = await fail('worker', '--id', 'x', '--listen', other, ...patient, ...serve('shards=3'));
+    assert.match(printed, /BAD_OPTION: the machine seats was created with shards: 2/);
+  });
+
+  await context.test('a machine is deleted only with a confirmation', async () => {
+    assert.match(await fail('machines', 'delete', 'seats'), /nothing was deleted.*--confirm seats/);
+    assert.deepEqual(await listMachines({ peers }), [{ name: 'seats', shards: 2, quotaBytes: 2 ** 31 }]);
+    await run('machines', 'delete', 'seats', '--confirm', 'seats');
+    assert.equal(await deleteMachine('seats', { peers }), false);
+  });
+
+  worker.kill('SIGTERM');
+  assert.deepEqual(await once(worker, 'exit'), [0, null]);
+});

@@ -1,0 +1,133 @@
+/**
+ * Tests named machines on three real nodes with TLS: adding them to a running cluster, wrong options, a deploy and a
+ * deletion. Each test continues with the cluster that the test before it has left.
+ */
+import assert from 'node:assert/strict';
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { silentLogger } from '../../../src/base/log.ts';
+import { shardOf } from '../../../src/base/shard-of.ts';
+import { type EmbeddedMachine, type EmbeddedNode, type EmbeddedShard, startNode } from '../../../src/index.ts';
+import { NAMED_LOGS, NamedLogs } from '../../../src/logs.ts';
+import type { MachineType } from '../../../src/machine.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import { Secret } from '../../../src/net/tls/secret.ts';
+import { deleteMachine, listMachines } from '../../../src/ops/operator/control/machines.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { ROOT } from '../../harness/root.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+import { TALLY } from './rig.ts';
+
+/** A restart or a deploy starts dozens of threads in this one process, which takes long on a busy host. */
+const LONG = { deadlineMillis: 240_000 };
+
+const root = temporaryDirectory();
+symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));
+
+function release(step: number): URL {
+  const file = join(root, `steps-${step}.mjs`);
+  writeFileSync(
+    file,
+    `import { defineMachine } from 'scriptorium/machine';
+    export default defineMachine({ name: 'steps', state: () => ({ count: 0 }),
+      commands: (command) => ({ step: command((state) => (state.count += ${step})) }),
+      queries: (query) => ({ count: query((state) => state.count) }) });`,
+  );
+  return pathToFileURL(file);
+}
+
+const seats = { machine: release(1), shards: 2 };
+const MACHINES = { seats, news: NAMED_LOGS };
+const secret = '4f1c9a7be2d05836'.repeat(4);
+const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+const nodes: EmbeddedNode<MachineType, { seats: EmbeddedMachine; news: EmbeddedShard }>[] = [];
+const labels = new Set<unknown>();
+const logger = { ...silentLogger, info: ({ shard }: { shard?: unknown }) => void labels.add(shard) };
+after(() => Promise.all(nodes.map((node) => node.stop())));
+
+async function restart(at: number, options: object): Promise<(typeof nodes)[number]> {
+  await nodes[at]?.stop();
+  const place = { directory: join(root, `data-${at}`), address: peers[at], peers, secret };
+  nodes[at] = (await startNode({ ...place, electionTimeoutMillis: 1500, logger, ...options })) as never;
+  return nodes[at]!;
+}
+
+async function asOperator<Result>(work: (contacts: Parameters<typeof listMachines>[0]) => Promise<Result>) {
+  const { clusterId } = (await nodes[0]!.status()).worker!;
+  const authority = await Secret.from(secret);
+  const security = await authority.securityOf({ clusterId, role: 'admin', id: 'test' }, [], silentLogger);
+  return await work({ clusterId, security, scribes: peers, workers: [] }).finally(() => authority.close());
+}
+
+const names = async () => (await asOperator(listMachines)).map(({ name }) => name);
+const counts = (at: number) => nodes[at]!.machines.seats.queryAll.count!(undefined, LONG);
+const tick = (at: number) => nodes[at]!.commands.tick!(undefined, LONG);
+const announce = (node: (typeof nodes)[number], text: string) =>
+  new NamedLogs(node.machines.news, LONG).log('sport').append(Buffer.from(text));
+const keyIn = (position: number): string => [...'abcdefgh'].find((key) => shardOf(key, 2) === position)!;
+
+test('nodes that start together with only named machines create them once, and route each key to its shard', async () => {
+  await Promise.all(peers.map((_, at) => restart(at, { machines: { seats } })));
+  const early = nodes[0]!.machines.seats.shard(keyIn(1)).commands.step!(undefined, LONG);
+  await Promise.all(nodes.map((node) => node.ready(LONG)));
+  assert.equal(await early, 1);
+  for (const node of nodes) await node.machines.seats.shard(keyIn(1)).commands.step!(undefined, LONG);
+  assert.deepEqual(await counts(2), [0, 4]);
+  assert.deepEqual(await names(), ['seats']);
+  assert.ok(labels.has('seats/0') && labels.has('seats/1'), 'log lines carry the label of their shard');
+  await assert.rejects(tick(0), { code: 'BAD_OPTION', message: /has no `machine`/ });
+});
+
+test('one restarted node can add `machine` and a further named machine while the others serve', async () => {
+  const node = await restart(0, { machine: TALLY, machines: MACHINES });
+  await node.ready(LONG);
+  assert.equal(await tick(0), 1);
+  await announce(node, 'goal');
+  assert.deepEqual(await names(), ['seats', 'news']);
+  assert.deepEqual(await counts(1), [0, 4]);
+});
+
+test('a node without `machine` restarts beside a shard 0 that has one, and serves its named machines', async () => {
+  const node = await restart(1, { machines: { seats } });
+  await node.ready(LONG);
+  assert.deepEqual(await counts(1), [0, 4]);
+  assert.equal((await node.status()).worker?.isIdle, true);
+  assert.equal(await tick(0), 2);
+  assert.deepEqual(await names(), ['seats', 'news'], 'a machine that the options lack is not deleted');
+});
+
+test('another number of shards is refused with the remedy, and the other machines of the node serve', async () => {
+  const node = await restart(2, { machines: { ...MACHINES, seats: { ...seats, shards: 3 } } });
+  const refusal = { code: 'BAD_OPTION', outcome: 'not-executed', message: /start again with 2/ };
+  await assert.rejects(node.ready(LONG), refusal);
+  await assert.rejects(counts(2), refusal);
+  await announce(node, 'miss');
+  assert.deepEqual(await counts(0), [0, 4]);
+});
+
+test('new code runs in every shard once all nodes have it, and a changed call waits until then', async () => {
+  const machines = { seats: { ...seats, machine: release(10) }, news: NAMED_LOGS };
+  await (await restart(2, { machines })).ready(LONG);
+  const step = (options: object) => nodes[2]!.machines.seats.shards[0]!.commands.step!(undefined, options);
+  await until('the refusal of the changed call', () =>
+    step({ deadlineMillis: 200 }).then(assert.fail as never, ({ code }) => code === 'CODE_DIFFERS' || undefined),
+  );
+  await (await restart(1, { machines })).ready(LONG);
+  await (await restart(0, { machine: TALLY, machines })).ready(LONG);
+  await Promise.all(nodes.map((node) => node.deployed(LONG)));
+  assert.equal(await step(LONG), 10);
+  assert.deepEqual(await counts(0), [10, 4]);
+});
+
+test('a deleted machine stays deleted while the nodes run, and its calls say so', async () => {
+  await asOperator((contacts) => deleteMachine(contacts, 'seats'));
+  for (const [at, node] of nodes.entries()) {
+    await until('the alarm', () => node.alarms.find(({ code }) => code === 'unserved-machine'));
+    await assert.rejects(counts(at), { code: 'CLOSED', message: /seats was deleted/ });
+    await announce(node, 'whistle');
+    await node.ready(LONG);
+  }
+  assert.deepEqual(await names(), ['news']);
+});

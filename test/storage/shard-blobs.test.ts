@@ -1,0 +1,133 @@
+/** Tests the blobs of several shards on one real disk: their folders, and the kept segments that they share. */
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { verifyBlobs } from '../../src/ops/operator/offline/offline-data-blobs.ts';
+import { BlobDisk, BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
+import { victimsOfShards } from '../../src/storage/blobs/segment-victims.ts';
+import { BLOB_BLOCK_BYTES, piecesOf } from '../../src/wire/blob.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+
+const CLUSTER = 'c1'.repeat(16);
+const SEGMENT = 5;
+const INDEX_FILE = '0000000000000005.index';
+
+const open = (disk: BlobDisk, shard: number) => BlobFiles.openOn(disk.forShard(shard));
+
+/** Registers one block of data blob 60 in the segment. */
+async function addRun(files: BlobFiles): Promise<void> {
+  await files.kept.hold(SEGMENT);
+  files.addRun({ dataBlob: 60, block: 0, blocks: 1, index: 60, segment: SEGMENT, position: 0 });
+}
+
+/** Makes a disk on which shards 0 and 3 each have one block in a kept segment of `blocks` blocks. */
+async function sharedSegment(blocks = 2) {
+  const directory = temporaryDirectory();
+  const restart = () => new BlobDisk(directory, CLUSTER);
+  const disk = restart();
+  const shards = [await open(disk, 0), await open(disk, 3)] as const;
+  for (const files of shards) await addRun(files).then(() => files.kept.save());
+  const [, path] = disk.kept.pathsOf(SEGMENT);
+  writeFileSync(path, Buffer.alloc(blocks * BLOB_BLOCK_BYTES));
+  return { directory, disk, shards, restart, isKept: () => existsSync(path) };
+}
+
+async function deleteAndSweep(files: BlobFiles): Promise<void> {
+  await files.remove(60);
+  files.kept.forgetUnknown();
+  await files.kept.sweep();
+}
+
+test('shards keep blobs with the same id apart, and verification reads all shards', async () => {
+  const directory = temporaryDirectory();
+  const disk = new BlobDisk(directory, CLUSTER);
+  for (const shard of [12, 0]) await (await open(disk, shard)).store(7, piecesOf(Buffer.from(`shard ${shard}`)));
+  assert.deepEqual(readdirSync(join(directory, 'blobs')).sort(), [blobFileName(7), '12']);
+  assert.deepEqual(await disk.shards(), [0, 12]);
+  writeFileSync(join(directory, 'blobs', '12', blobFileName(7)), 'rot');
+  assert.deepEqual(await verifyBlobs(directory, CLUSTER), { held: 2, damaged: ['12/7'] });
+});
+
+test('a kept segment stays until no shard has a live value in it', async () => {
+  const { shards, isKept } = await sharedSegment();
+  await deleteAndSweep(shards[0]);
+  assert.ok(isKept());
+  await deleteAndSweep(shards[1]);
+  assert.ok(!isKept());
+});
+
+test('a kept segment stays for a shard that has not opened yet', async () => {
+  const { restart, isKept } = await sharedSegment();
+  const disk = restart();
+  await deleteAndSweep(await open(disk, 0));
+  assert.ok(isKept());
+  await deleteAndSweep(await open(disk, 3));
+  assert.ok(!isKept());
+});
+
+test('a kept segment stays for a shard whose folder cannot be read', async () => {
+  const { directory, restart, isKept } = await sharedSegment();
+  rmSync(join(directory, 'blobs', '3'), { recursive: true });
+  writeFileSync(join(directory, 'blobs', '3'), '');
+  const disk = restart();
+  await assert.rejects(open(disk, 3));
+  await deleteAndSweep(await open(disk, 0));
+  assert.ok(isKept());
+});
+
+test("a kept segment stays while another shard's index of it is damaged", async () => {
+  const { directory, restart, isKept } = await sharedSegment();
+  writeFileSync(join(directory, 'blobs', '3', INDEX_FILE), 'rot');
+  const disk = restart();
+  const { kept } = await open(disk, 3);
+  await kept.sweep();
+  await deleteAndSweep(await open(disk, 0));
+  assert.ok(isKept());
+  kept.forgetUnknown();
+  await kept.sweep();
+  assert.ok(!isKept());
+});
+
+test("one shard's sweep does not end the hold that another shard takes at the same time", async () => {
+  for (const turns of [0, 1, 2, 4, 8]) {
+    const disk = new BlobDisk(temporaryDirectory(), CLUSTER);
+    const leaving = await open(disk, 1);
+    const coming = await open(disk, 2);
+    await addRun(leaving);
+    await leaving.kept.sweep();
+    await leaving.remove(60);
+    const sweeping = leaving.kept.sweep();
+    for (let turn = 0; turn < turns; turn++) await Promise.resolve();
+    await coming.kept.hold(SEGMENT);
+    await sweeping;
+    await leaving.kept.sweep();
+    assert.ok(existsSync(disk.kept.pathsOf(SEGMENT)[1]));
+  }
+});
+
+test('removing a shard deletes its folder, and the segments that only this shard needs', async () => {
+  const shared = await sharedSegment();
+  await shared.disk.removeShard(3);
+  assert.deepEqual([shared.isKept(), await shared.disk.shards()], [true, [0]]);
+  await assert.rejects(shared.shards[1].store(1, piecesOf(Buffer.from('late'))), { code: 'CLOSED' });
+  const alone = await sharedSegment();
+  await deleteAndSweep(alone.shards[0]);
+  await alone.restart().removeShard(3);
+  assert.ok(!alone.isKept());
+});
+
+test('all shards compact a shared segment, and none does while another has not opened', async () => {
+  const { shards, restart } = await sharedSegment(20);
+  for (const { kept } of shards) await kept.sweep();
+  for (const { kept } of shards) assert.deepEqual(kept.victims(), [[60]]);
+  const { kept } = await open(restart(), 0);
+  await kept.sweep();
+  assert.deepEqual(kept.victims(), []);
+});
+
+test('a half live shared segment is compacted only as far as the disk needs its space', () => {
+  const uses = [50, 15, 40, 95].map((liveBytes, segment) => ({ segment, keptBytes: 100, liveBytes, runs: 1 }));
+  const victims = [10_000, 200, 0].map((spareBytes) => victimsOfShards(uses, spareBytes));
+  assert.deepEqual(victims, [[1], [1, 2], [1, 2, 0]]);
+});
