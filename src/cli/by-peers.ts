@@ -8,11 +8,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from '../base/log.ts';
 import { type Plan, Servers } from '../embed/by-peers.ts';
-import { splitAddress } from '../net/address.ts';
 import { waitForAddresses } from '../net/late-addresses.ts';
 import { Secret } from '../net/tls/secret.ts';
-import { startAdminServer } from '../ops/admin/admin-server.ts';
-import { adminOfNode } from '../ops/admin/nodes.ts';
+import { type AdminPort, loadAdminPort } from './admin-port.ts';
 import { orStop, serve, waitForStopSignal } from './lifetime.ts';
 import { badOption } from './options/options.ts';
 
@@ -54,6 +52,7 @@ export async function startByPeers(
   const [name, address] = 'address' in given ? ['--address', given.address] : ['--advertise', given.advertise];
   const secret = secretFile === undefined ? null : await Secret.read(secretFile, previousSecretFile);
   await waitForAddresses([listen, admin], log);
+  const adminPort = await loadAdminPort(admin);
   // In a container this process may be PID 1, for which Linux drops every signal that has no handler. So install the
   // handlers now, or nothing could interrupt the wait for the peers.
   const stopSignal = waitForStopSignal();
@@ -78,7 +77,7 @@ export async function startByPeers(
       () => false,
     ),
   ]);
-  if (await orStop(withProbes(admin, servers, hasStarted), stop)) return { servers, ended };
+  if (await orStop(withProbes(adminPort, servers, hasStarted), stop)) return { servers, ended };
   await serve(ended, stop);
   return null;
 }
@@ -94,14 +93,9 @@ function certificatesIn(directory: string | undefined): string | undefined {
  * Serves the admin port until `work` settles. This keeps Kubernetes from killing a pod that is waiting for its peers,
  * and lets the readiness probe report what the pod is waiting for.
  */
-async function withProbes<T>(admin: string | undefined, servers: Servers, work: Promise<T>): Promise<T> {
-  if (admin === undefined) return await work;
+async function withProbes<T>(admin: AdminPort | null, servers: Servers, work: Promise<T>): Promise<T> {
+  if (admin === null) return await work;
   const whyNotReady = (): string => servers.whyNotReady() ?? 'it is starting';
-  const adminServer = await startAdminServer({
-    ...splitAddress(admin),
-    security: servers.security,
-    ...adminOfNode(servers),
-    whyNotReady,
-  });
+  const adminServer = await admin.open(servers.security, { ...admin.adapters.adminOfNode(servers), whyNotReady });
   return await work.finally(() => adminServer.close());
 }

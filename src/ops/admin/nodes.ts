@@ -29,7 +29,7 @@ const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<Das
  * The port must stay open while the worker rebuilds its state. It therefore cannot be one of the worker's services,
  * which restart at each rebuild.
  */
-interface ReportingPort {
+export interface ReportingPort {
   status(): object;
   metrics(): readonly ServiceMetric[];
 }

@@ -16,6 +16,7 @@ import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Quorums } from '../../core/types.ts';
 import { freePorts } from '../../net/free-ports.ts';
+import type { CertifiedRole } from '../../net/tls/certified-name.ts';
 import {
   createCluster,
   type FormatOptions,
@@ -23,7 +24,8 @@ import {
   readClusterFile,
 } from '../../ops/operator/files/cluster-file.ts';
 import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
-import { certifyCluster } from '../../ops/operator/pki/certificates.ts';
+import { Authority } from '../../ops/operator/pki/authority.ts';
+import { certify, certifyCluster, DEFAULT_DAYS } from '../../ops/operator/pki/certificates.ts';
 import { mustRun, scriptorium } from './command.ts';
 import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
 import {
@@ -51,7 +53,10 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
    * path. Default: the key-value store, with Redis ports.
    */
   readonly machine?: string | ((directory: string) => string);
-  /** Whether all servers have certificates. */
+  /**
+   * Whether all servers have certificates. They then have admin ports too, where polling a status needs neither a valid
+   * certificate nor a TLS handshake.
+   */
   readonly tls?: boolean;
   /** How the scribes' directories are formatted. */
   readonly format?: FormatOptions;
@@ -150,7 +155,11 @@ export class Cluster extends LocalCluster {
 
   protected constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
     const { machine } = options;
-    super(layout, { ...options, machine: typeof machine === 'function' ? machine(scratch.path) : machine });
+    super(layout, {
+      hasAdminPorts: options.tls === true,
+      ...options,
+      machine: typeof machine === 'function' ? machine(scratch.path) : machine,
+    });
     this.machineDirectory = scratch.path;
     this.#remove = scratch.remove;
     this.#speed = options.speed;
@@ -204,9 +213,10 @@ export class Cluster extends LocalCluster {
   }
 
   /** Makes a certificate for the server whose directory is `home`. Returns the directory of the certificate. */
-  async certify(role: string, name: string, home = join(this.directory, name)): Promise<string> {
+  async certify(role: CertifiedRole, name: string, home = join(this.directory, name)): Promise<string> {
     const directory = join(home, 'tls');
-    await mustRun(['certificate', role, name, '--cluster', this.clusterFile, '--out-dir', directory]);
+    const request = { name: { clusterId: this.clusterId, role, id: name }, hosts: [], days: DEFAULT_DAYS };
+    await certify(await Authority.open(join(this.directory, 'ca')), directory, request);
     return directory;
   }
 

@@ -25,7 +25,10 @@ interface LocalServer {
   readonly id: string;
   /** `host:port` for links and clients. */
   readonly address: string;
-  /** `host:port` of the admin server, optionally followed by a path. The status is at `http://${admin}/status`. */
+  /**
+   * `host:port` of the admin server, optionally followed by a path. The status is at `http://${admin}/status`. The port
+   * is opened only with the option `hasAdminPorts`.
+   */
   readonly admin: string;
   /** The address at which the server really listens, if a test has put a TCP relay at `address`. Default: `address`. */
   readonly behind?: string;
@@ -54,6 +57,8 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   readonly settingsFile?: string | undefined;
   /** Whether the state machine has named logs. Default: true if `machine` is `scriptorium/logs`. */
   readonly hasLogs?: boolean;
+  /** Whether the servers open their admin ports. They start sooner without them. Default false. */
+  readonly hasAdminPorts?: boolean;
   /** Further flags: `flags` for every server, `scribeFlags` for every scribe, and `workerFlags` for every worker. */
   readonly flags?: readonly string[];
   readonly scribeFlags?: readonly string[];
@@ -183,14 +188,21 @@ export class LocalCluster {
   async startScribe(id: string, moreFlags: readonly string[] = []): Promise<void> {
     const scribe = this.scribes.find((it) => it.id === id)!;
     const { scribeFlags = [] } = this.options;
-    await this.launch(id, ['scribe', '--dir', scribe.directory, ...addressFlags(scribe), ...moreFlags, ...scribeFlags]);
+    await this.launch(id, [
+      'scribe',
+      '--dir',
+      scribe.directory,
+      ...this.#addressFlags(scribe),
+      ...moreFlags,
+      ...scribeFlags,
+    ]);
   }
 
   async startWorker(id: string, nodeFlags = this.options.workerNodeFlags ?? []): Promise<void> {
     const worker = this.workers.find((it) => it.id === id)!;
     const { workerFlags = [], flagsOf } = this.options;
     const args = [
-      ...['worker', '--cluster', this.clusterFile, '--id', id, ...addressFlags(worker)],
+      ...['worker', '--cluster', this.clusterFile, '--id', id, ...this.#addressFlags(worker)],
       ...this.#machineFlags(worker),
       ...(this.hasHttpPorts ? ['--http', worker.http] : []),
       ...(worker.sentinel === undefined ? [] : ['--sentinel', worker.sentinel]),
@@ -233,6 +245,13 @@ export class LocalCluster {
     this.processes.set(name, await ServerProcess.start([...args, ...flags], options));
   }
 
+  #addressFlags({ address, behind, admin }: LocalServer): readonly string[] {
+    return [
+      ...(behind === undefined ? ['--listen', address] : ['--listen', behind, '--advertise', address]),
+      ...(this.options.hasAdminPorts === true ? ['--admin', admin] : []),
+    ];
+  }
+
   #machineFlags({ redis }: LocalWorker): readonly string[] {
     const { machine, shards = 1, settingsFile } = this.options;
     if (shards === 1 && this.hasRedisPorts) return ['--resp', redis];
@@ -244,8 +263,8 @@ export class LocalCluster {
     ];
   }
 
-  /** Asks a server for the status of `shard`, which its admin server does not have. The request avoids any relay. */
-  async #statusOfShard(place: LocalScribe | LocalWorker): Promise<ScribeStatus | WorkerStatus | null> {
+  /** Asks a server for the status of `shard` as a client would, but avoids any relay. */
+  async #statusByLink(place: LocalScribe | LocalWorker): Promise<ScribeStatus | WorkerStatus | null> {
     const { shard } = this;
     const tls = join(this.directory, 'tls');
     const { security, release } = await openSecurity(existsSync(tls) ? tls : undefined);
@@ -256,23 +275,23 @@ export class LocalCluster {
 
   async #status<T>(place: LocalScribe | LocalWorker): Promise<T | undefined> {
     try {
-      if (this.shard !== 0) return ((await this.#statusOfShard(place)) as T | null) ?? undefined;
-      // The timeout is needed because a frozen process accepts the connection and never answers.
-      const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
-      return ((await response.json()) as T | null) ?? undefined;
+      // An admin server has only the status of shard 0.
+      const hasPage = this.options.hasAdminPorts === true && this.shard === 0;
+      return ((await (hasPage ? statusPageOf(place) : this.#statusByLink(place))) as T | null) ?? undefined;
     } catch {
       return undefined;
     }
   }
 }
 
-const addressFlags = ({ address, behind, admin }: LocalServer): readonly string[] =>
-  behind === undefined
-    ? ['--listen', address, '--admin', admin]
-    : ['--listen', behind, '--advertise', address, '--admin', admin];
+async function statusPageOf({ admin }: LocalServer): Promise<unknown> {
+  // The timeout is needed because a frozen process accepts the connection and never answers.
+  const response = await fetch(`http://${admin}/status`, { signal: AbortSignal.timeout(1_000) });
+  return await response.json();
+}
 
 export interface LocalClusterOptions
-  extends Pick<ServerOptions, 'machine' | 'shards' | 'hasLogs' | 'flags' | 'workerFlags'> {
+  extends Pick<ServerOptions, 'machine' | 'shards' | 'hasLogs' | 'hasAdminPorts' | 'flags' | 'workerFlags'> {
   readonly directory: string;
   /** Scribes use ports from `basePort` + 1 on, workers from `basePort` + 20 on. Default 7100 for a new cluster. */
   readonly basePort?: number | undefined;

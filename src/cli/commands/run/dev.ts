@@ -266,6 +266,7 @@ export const dev = defineCommand({
     // In an existing cluster, start only one worker at first. It replays the log faster with the processors to itself.
     const atOnce = isNew ? workers : 1;
     const cluster = await openLocalCluster({
+      hasAdminPorts: true,
       directory: dir,
       basePort,
       scribes,

@@ -1,6 +1,5 @@
 /** `node`: runs a scribe and a worker in one process, on one port. It is the command-line form of `startNode`. */
 
-import { adminOfNode } from '../../../ops/admin/nodes.ts';
 import { startByPeers } from '../../by-peers.ts';
 import { defineCommand } from '../../command.ts';
 import { createLogger } from '../../logger.ts';
@@ -46,7 +45,7 @@ export const node = defineCommand({
       return {
         node: servers.worker!,
         ended,
-        admin: (ports) => adminOfNode(servers, ports),
+        admin: ({ adminOfNode }, ports) => adminOfNode(servers, ports),
         stop: () => servers.stop(),
       };
     });

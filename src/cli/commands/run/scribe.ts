@@ -15,10 +15,9 @@ import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import { ScribeNode } from '../../../node/scribe/node.ts';
-import { startAdminServer } from '../../../ops/admin/admin-server.ts';
-import { adminOfScribe, adminOfScribeNode } from '../../../ops/admin/nodes.ts';
 import { formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import type { WriteOptions } from '../../../storage/journal-types.ts';
+import { type AdminAdapters, loadAdminPort } from '../../admin-port.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
@@ -212,7 +211,13 @@ async function byFile(settings: Settings<typeof options>, dir: string, log: Logg
     await formatNonVoter(cluster!, name, dir, { allowBuffered, segmentBytes: segmentBytes! });
     return await start(place);
   });
-  return { node, security, ended: node.failed, answers: adminOfScribe(node, security), stop: () => node.stop() };
+  return {
+    node,
+    security,
+    ended: node.failed,
+    answers: ({ adminOfScribe }: AdminAdapters) => adminOfScribe(node, security),
+    stop: () => node.stop(),
+  };
 }
 
 /**
@@ -229,7 +234,7 @@ async function byPeers(settings: Settings<typeof options>, dir: string, log: Log
     node: servers.scribe!,
     security: servers.security,
     ended,
-    answers: adminOfScribeNode(servers),
+    answers: ({ adminOfScribeNode }: AdminAdapters) => adminOfScribeNode(servers),
     stop: () => servers.stop(),
   };
 }
@@ -245,16 +250,16 @@ export const scribe = defineCommand({
   isServer: true,
   async run(settings) {
     reserveDescriptors(settings.reservedDescriptors ?? null);
-    const { dir, admin } = settings;
+    const { dir } = settings;
     if (dir === undefined) throw badOption('--dir is needed');
     const log = createLogger('scribe', settings.logLevel);
     if (settings.peerCount !== undefined && settings.peers.length === 0)
       throw badOption('--peer-count requires --peers');
+    const admin = await loadAdminPort(settings.admin);
     const running = await (isByPeers(settings) ? byPeers : byFile)(settings, dir, log);
     if (running === null) return EXIT.done;
     const { node, security, ended, answers, stop } = running;
-    const starting = admin === undefined ? null : startAdminServer({ ...splitAddress(admin), security, ...answers });
-    const adminServer = starting === null ? null : await orStop(starting, stop);
+    const adminServer = admin && (await orStop(admin.open(security, answers(admin.adapters)), stop));
     const { scribeId, state, links } = node.status();
     const waits = state === 'not-member' ? ', and is not a member yet' : '';
     announce(

@@ -28,10 +28,12 @@ import { advertisedBy } from '../../../net/rpc/server-options.ts';
 import { openSharedPort } from '../../../net/shared-port.ts';
 import type { WorkerNode } from '../../../node/worker/node.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/batch-limits.ts';
-import { type AdminServer, startAdminServer } from '../../../ops/admin/admin-server.ts';
-import { adminOfWorker, withMachines } from '../../../ops/admin/nodes.ts';
+import type { AdminServer } from '../../../ops/admin/admin-server.ts';
+import type { ReportingPort } from '../../../ops/admin/nodes.ts';
+import type { Answers } from '../../../ops/admin/pages.ts';
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { checkArchiveOptions, launchWorker } from '../../../start-worker.ts';
+import { type AdminAdapters, type AdminPort, loadAdminPort } from '../../admin-port.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
@@ -151,7 +153,7 @@ interface Running {
   /** Resolves when the process must exit, with the error if a server has failed. Pass it to `serve` (lifetime.ts). */
   readonly ended: Promise<unknown>;
   /** Returns the pages for the admin port. */
-  admin(ports: Parameters<typeof adminOfWorker>[2]): ReturnType<typeof adminOfWorker>;
+  admin(adapters: AdminAdapters, ports: Readonly<Record<string, ReportingPort>>): Answers;
   stop(): Promise<void>;
 }
 
@@ -184,7 +186,7 @@ async function byFile(
   return {
     node,
     ended: node.failed,
-    admin: (ports) => withMachines(adminOfWorker(node, security, ports), machines),
+    admin: ({ adminOfWorker, withMachines }, ports) => withMachines(adminOfWorker(node, security, ports), machines),
     stop,
   };
 }
@@ -199,7 +201,8 @@ async function byPeers(settings: Settings<typeof options>, role: WorkerRole, log
   return {
     node,
     ended,
-    admin: (ports) => withMachines(adminOfWorker(node, servers.security, ports), role.machines),
+    admin: ({ adminOfWorker, withMachines }, ports) =>
+      withMachines(adminOfWorker(node, servers.security, ports), role.machines),
     stop: () => servers.stop(),
   };
 }
@@ -396,10 +399,15 @@ interface Serving {
 }
 
 /** Opens the ports that the flags ask for. If a port cannot be opened, stops the worker and closes the other ports. */
-async function openPorts(settings: WorkerSettings, worker: Serving, log: Logger): Promise<Serving> {
+async function openPorts(
+  settings: WorkerSettings,
+  adminPort: AdminPort | null,
+  worker: Serving,
+  log: Logger,
+): Promise<Serving> {
   const resp = await orStop(openRespPort(settings, worker), () => stopServing(worker));
   const http = await orStop(openHttpPort(settings, worker, log), () => stopServing({ ...worker, resp }));
-  const admin = await orStop(openAdminPort(settings, worker, http), () => stopServing({ ...worker, resp, http }));
+  const admin = await orStop(openAdminPort(adminPort, worker, http), () => stopServing({ ...worker, resp, http }));
   return { ...worker, resp, http, admin };
 }
 
@@ -441,13 +449,11 @@ async function openHttpPort(
  * then shown too.
  */
 async function openAdminPort(
-  { admin }: WorkerSettings,
+  port: AdminPort | null,
   { running }: Serving,
   http: StreamsServer | undefined,
 ): Promise<AdminServer | undefined> {
-  if (admin === undefined) return undefined;
-  const pages = running.admin(http === undefined ? {} : { http });
-  return await startAdminServer({ ...splitAddress(admin), security: running.node.security, ...pages });
+  return await port?.open(running.node.security, running.admin(port.adapters, http === undefined ? {} : { http }));
 }
 
 async function stopServing({ running, engine, resp, http, admin }: Serving): Promise<void> {
@@ -477,6 +483,7 @@ export async function runWorker(
   await checkArchiveOptions(archiveIn(settings));
   const starter = new WorkerStarter(settings, await machineIn(settings), log);
   const machines = await servedMachinesIn(settings, log);
+  const adminPort = await loadAdminPort(settings.admin);
   const closeEngine = async (): Promise<void> => await starter.engine?.close();
   const running = await orStop(
     launch({ archive, startEmptyBeside, machines, start: (place) => starter.start(place) }),
@@ -488,7 +495,7 @@ export async function runWorker(
   }
   const { node } = running;
   const id = node.status().workerId;
-  const serving = await openPorts(settings, { running, engine: starter.engine, machines }, log);
+  const serving = await openPorts(settings, adminPort, { running, engine: starter.engine, machines }, log);
   announce(
     {
       id,
