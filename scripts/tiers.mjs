@@ -207,11 +207,15 @@ const WAITING = [
 
 export const mostlyWaits = (file) => isAmong(WAITING, file);
 
-/**
- * Only a file of the lowest priority runs beside these files. The first asserts which resource limits a load. The second
- * runs the tutorial word for word, so its nodes have the default timeouts, and its calls are not retried.
- */
-const QUIET = ['tools/bench/starved', 'e2e/install'];
+/** Only a file of the lowest priority runs beside these files. */
+const QUIET = [
+  // It asserts which resource limits a load.
+  'tools/bench/starved',
+  // It counts the system calls of a write. If writes are slow, timers add their own system calls to every write.
+  'tools/bench/cost',
+  // It runs the tutorial word for word, so its nodes have the default timeouts, and its calls are not retried.
+  'e2e/install',
+];
 
 export const needsQuiet = (file) => isAmong(QUIET, file);
 

@@ -1,5 +1,5 @@
 /**
- * Tests what a write costs on a real cluster. The costs are counted, not timed, so that a busy machine cannot fail the
+ * Tests what a write costs on a real cluster. The costs are counted, not timed, so that a slow machine cannot fail the
  * tests. If a change is worth a higher cost, say so in its commit and raise the bound.
  */
 import assert from 'node:assert/strict';
