@@ -13,6 +13,7 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
+import type { RestoreMark } from '../../core/types.ts';
 import {
   commandStart,
   ENTRY_HEADER_BYTES,
@@ -75,6 +76,8 @@ export class Runner {
   readonly #thrown = new ThrownErrors();
   readonly #sessions = new Sessions();
   #appliedIndex = 0;
+  /** The marks of restores that this runner has applied. */
+  readonly #restores: { readonly mark: RestoreMark; readonly entry: Entry }[] = [];
   /** The CRC32 of all results so far (`StateHash.results`). It is stored in snapshots. */
   #checksum = 0;
   /** The offset in `#results` up to which the results are already included in `#checksum`. */
@@ -111,10 +114,7 @@ export class Runner {
         if (batch.opens !== undefined)
           this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
         if (batch.restored !== undefined)
-          this.#machine.clusterRestored?.(
-            batch.restored,
-            new Entry(batch.firstIndex, batch.term, batch.timestampMillis),
-          );
+          this.#applyRestoreMark(batch.restored, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
       } else {
         const before = this.#results.byteLength;
         this.#summed = before;
@@ -136,6 +136,11 @@ export class Runner {
     this.#crashLocation.end();
     const reports = this.reports();
     return { bytes: this.#results.take(allocate), sectionBytes, stateHashes, thrown: this.#thrown.take(), reports };
+  }
+
+  #applyRestoreMark(mark: RestoreMark, entry: Entry): void {
+    this.#restores.push({ mark, entry });
+    this.#machine.clusterRestored?.(mark, entry);
   }
 
   /**
@@ -274,7 +279,10 @@ export class Runner {
    * @param isFirst - True if no command has been applied yet. `machine` then starts from its own initial state.
    */
   upgradeCode(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
-    if (!isFirst && this.#appliedIndex > 0) {
+    // A log that was restored empty has its mark before the entry that names its code. A worker that was started with
+    // that code has applied the mark to the machine that it keeps, so a worker that replaces its machine must do so too.
+    if (isFirst) for (const { mark, entry } of this.#restores) machine.clusterRestored?.(mark, entry);
+    else if (this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
       const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));

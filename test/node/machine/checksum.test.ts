@@ -59,3 +59,17 @@ test('the state hash shows that a typed command failed, but not the message', as
   assert.deepEqual(reworded, failed);
   assert.notDeepEqual(passed, failed);
 });
+
+test('a restore that precedes the naming of the code reaches that code, whichever code a worker was started with', () => {
+  const newMachine = () => {
+    const marks: number[] = [];
+    const clusterRestored = (_: unknown, { index }: { index: number }): void => void marks.push(index);
+    return { apply: () => undefined, read: (query: Uint8Array) => query, clusterRestored, digest: () => marks.join() };
+  };
+  const runner = new Runner(newMachine(), new CrashLocation());
+  const mark = { ...batch(1, ''), sectionBytes: null, restored: { lastIndex: 0, holds: true } };
+  runner.apply({ kind: 'apply', run: 1, batches: [mark], bytes: new Uint8Array(0) });
+  assert.equal(runner.stateHash().digest, '1');
+  runner.upgradeCode(newMachine(), true);
+  assert.equal(runner.stateHash().digest, '1');
+});
