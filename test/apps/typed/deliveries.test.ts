@@ -305,6 +305,25 @@ describe('a delivery', () => {
     await shards.untilCharged('a', 'b', 'c');
   });
 
+  test('is stuck at a sender that was created again with another number of shards', async (t) => {
+    const shards = new Shards(t);
+    shards.hold('a');
+    const first = shards.lead();
+    await shards.untilCharged('a');
+    first.stepDown();
+    shards.senders = [new Running(seats), new Running(seats)];
+    shards.firstShard = 9;
+    shards.hold('b');
+    shards.lead();
+    const stuck = await until('both new sources to be stuck', async () => {
+      const found = (await shards.deliveries().list()).filter(({ stuckAt }) => stuckAt === 0);
+      return found.length === 2 ? found : undefined;
+    });
+    assert.deepEqual(shards.charged(), ['a']);
+    for (const delivery of stuck) assert.equal(await shards.deliveries().skip(delivery), true);
+    await shards.untilCharged('a', 'b');
+  });
+
   test('is late while its sender is deleted', async (t) => {
     const shards = new Shards(t);
     shards.hold('a');
@@ -313,7 +332,7 @@ describe('a delivery', () => {
     shards.senders = [];
     const clock = setInterval(() => (shards.nowMillis += 30_000), 5);
     t.after(() => clearInterval(clock));
-    await leader.alarm('late-delivery', /the cluster has no machine seats/);
+    await leader.alarm('late-delivery', /the cluster has no named machine seats/);
   });
 });
 

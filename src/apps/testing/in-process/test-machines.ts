@@ -61,7 +61,7 @@ export function testMachines<Entries extends TestMachineEntries>(
         const receiver = { client, position, shards: entry.shards, loggedMillis: () => clock.now };
         return from.shards.map(({ service, shard }, at) => {
           const state = newSourceState(`${labelOf(from.entry, at)}:${receive.event}`);
-          return new Follower(receive, receiver, { client: service, shard }, state);
+          return new Follower(receive, receiver, { client: service, shard, firstShard: shard - at }, state);
         });
       });
     }),

@@ -27,6 +27,8 @@ import {
   type Place,
   type Progress,
   progressIn,
+  sourcesIn,
+  withoutPosition,
 } from './format.ts';
 import type { Receive, Receiving } from './options.ts';
 import type { SourceState } from './status.ts';
@@ -46,6 +48,8 @@ export interface Sender {
   readonly client: Pick<LogService, 'read'>;
   /** The number of the shard in the cluster. */
   readonly shard: number;
+  /** The number of its machine's first shard. An earlier machine of the same name had lower numbers. */
+  readonly firstShard: number;
 }
 
 /** What one page of the source delivers. `cause` says what the obstacle is. */
@@ -87,10 +91,11 @@ export class Follower {
     const state = this.#state;
     const { client, loggedMillis } = this.#receiver;
     const ask = (query: Uint8Array) => this.#sender.client.read(query, { signal, deadlineMillis: READ_MILLIS });
-    let progress = progressIn(await readCursors(client, { signal }), state.source);
+    const cursors = await readCursors(client, { signal });
+    let progress = progressIn(cursors, state.source);
     state.stuckAt = progress.obstacle?.index ?? null;
     /** The last record that was read. All records between the cursor and this one are for other shards. */
-    let seen = { ...progress.cursor, origin: progress.cursor.origin || this.#origin };
+    let seen = { ...progress.cursor, origin: progress.cursor.origin || this.#firstOrigin(cursors) };
     let savedAt = Number.NEGATIVE_INFINITY;
     // The first read does not wait, so that a gap is found at once.
     for (let waitMillis = 0; ; waitMillis = seen.index > progress.cursor.index ? SAVE_MILLIS : WAIT_MILLIS) {
@@ -117,6 +122,17 @@ export class Follower {
       if (state.waiting === 0) state.behindSinceMillis = null;
       yield step.events.length;
     }
+  }
+
+  /**
+   * Returns the origin of a source that has no cursor yet. A sender that was created again with another number of shards
+   * has sources with new names. They begin with an origin of the deleted sender, so that they too wait for a skip.
+   */
+  #firstOrigin(cursors: ReadonlyMap<string, number>): number {
+    const origins = sourcesIn(cursors)
+      .filter((source) => withoutPosition(source) === withoutPosition(this.#state.source))
+      .map((source) => progressIn(cursors, source).cursor.origin);
+    return origins.find((origin) => origin < this.#sender.firstShard * ORIGINS_PER_SHARD) ?? this.#origin;
   }
 
   /**

@@ -33,6 +33,9 @@ export const MAX_DELIVERED_BYTES = MAX_ENTRY_BYTES - 1024;
 /** The name of a source is the label of a shard, a colon, and the name of its event log, such as `seats/3:held`. */
 export const SOURCE_NAME = /^[!-~]{1,180}$/;
 
+/** Turns the name of a source, such as `seats/3:held`, into the name of its item, such as `seats:held`. */
+export const withoutPosition = (source: string): string => source.replace(/^([^/:]+)\/\d+:/, '$1:');
+
 /** A record of a source. */
 export interface Place {
   /**

@@ -151,7 +151,8 @@ class Leadership {
     return this.#repeat(search, signal, async () => {
       this.#states.set(receive, [search]);
       const found = await this.#machines.find(from);
-      if (found === null) throw new Error(`the cluster has no machine ${from}; start it, or correct \`receives\``);
+      if (found === null)
+        throw new Error(`the cluster has no named machine ${from}; start it, or correct \`receives\``);
       Object.assign(search, newSourceState(search.source));
       await this.#followAll(receive, found);
     });
@@ -171,7 +172,7 @@ class Leadership {
       if (state.failures > 0) void checkListed();
       const client = await this.#machines.connect(shard);
       try {
-        await new Follower(receive, this.#receiver, { client, shard }, state).follow(signal);
+        await new Follower(receive, this.#receiver, { client, shard, firstShard }, state).follow(signal);
       } finally {
         await client.close();
       }

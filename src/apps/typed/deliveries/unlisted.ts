@@ -6,12 +6,9 @@
  */
 import type { LogService } from '../../../node/client/log-service.ts';
 import { readCursors } from './client.ts';
-import { DELIVER, endedAt, isEnded, isSamePlace, progressIn, sourcesIn } from './format.ts';
+import { DELIVER, endedAt, isEnded, isSamePlace, progressIn, sourcesIn, withoutPosition } from './format.ts';
 import { nameOfReceive, type Receive } from './options.ts';
 import { newSourceState, type SourceState } from './status.ts';
-
-/** Turns the name of a source, such as `seats/3:held`, into the name of its item, such as `seats:held`. */
-const withoutPosition = (source: string): string => source.replace(/^([^/:]+)\/\d+:/, '$1:');
 
 /** Marks each unlisted delivery as stuck, unless it was ended. Resolves with the states of the stuck deliveries. */
 export async function markUnlisted(
