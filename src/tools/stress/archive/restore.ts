@@ -29,9 +29,7 @@ export async function checkRestore(
   // `store` has damaged some of the archive's objects on purpose. The leader repairs them only slowly, so repair the
   // remaining ones now. An object cannot be repaired if the scribes have dropped its data. But such an object precedes
   // the newest snapshot, so the restore does not need it.
-  const verified = await cluster.inEachShard(() =>
-    scriptorium('archive', 'verify', '--repair', ...cluster.shardFlags, '--cluster', cluster.clusterFile),
-  );
+  const { stdout, stderr } = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
   const restored = await Cluster.create({
     ...options,
     scribes: 1,
@@ -39,7 +37,7 @@ export async function checkRestore(
     restore: ['--from', store.url],
     logPrefix: 'restored-',
   }).catch((cause: Error) => {
-    const message = `the archive cannot be restored: ${cause.message}\n${verified.map(({ stdout, stderr }) => stdout + stderr).join('')}`;
+    const message = `the archive cannot be restored: ${cause.message}\n${stdout}${stderr}`;
     throw /\b(CORRUPT|RANGE_GONE|BAD_SNAPSHOT):/.test(cause.message) ? new WrongAnswer(message) : new Error(message);
   });
   try {
