@@ -73,6 +73,7 @@ interface ScribePlace extends Place {
   readonly identity?: Partial<JournalIdentity>;
   readonly contacts?: () => readonly string[];
   readonly hasWorker?: boolean;
+  readonly hasWorkerOf?: (label: string) => boolean;
 }
 
 export interface WorkerPlace extends Place {
@@ -480,6 +481,7 @@ export class Servers {
       ...listen,
       ...this.#listing,
       ...(this.#plan.worker !== null && { hasWorker: true }),
+      hasWorkerOf: (label) => this.machines?.states.some((state) => state.label === label) === true,
       advertise: own.address,
       tls,
       identity: { storageUuid },

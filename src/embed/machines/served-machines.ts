@@ -23,6 +23,7 @@
  * - In a shard's thread: shard-entry.ts loads shard-worker.ts.
  * - In the application's thread: options.ts reads the option `machines`, and handles.ts makes `node.machines`.
  */
+
 import { setMaxListeners } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
@@ -34,11 +35,12 @@ import { Semaphore } from '../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import type { Logger } from '../../base/log.ts';
-import { isDeletedShard, labelOf, type MachineList, machineNamed } from '../../core/shards.ts';
+import { isDeletedShard, labelOf, machineNamed } from '../../core/shards.ts';
 import type { NamedMachine } from '../../core/types.ts';
 import { Peers } from '../../net/rpc/peers.ts';
+import type { FoundScribe } from '../../net/rpc/status-queries.ts';
 import type { SharedPort } from '../../net/shared-port.ts';
-import type { ScribeStatus } from '../../net/status/status.ts';
+import type { IndexedConfiguration, ScribeStatus } from '../../net/status/status.ts';
 import { noteServedShards } from '../../node/machine/memory/memory-gauge.ts';
 import { limitBytes } from '../../node/machine/memory/process-memory.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
@@ -71,7 +73,7 @@ export interface MachinesBase {
 }
 
 /** A committed configuration of shard 0. A scribe does not tell `nextShard`. */
-type Listing = MachineList & { readonly index: number; readonly nextShard?: number };
+type Listing = IndexedConfiguration;
 
 /** How far this process is with one machine. */
 interface Progress {
@@ -94,8 +96,13 @@ const positionsOf = ({ shards, only }: ServedMachine): readonly number[] =>
   only ?? Array.from({ length: shards }, (_, position) => position);
 
 function listingIn({ cluster, configuration, commitIndex }: ScribeStatus): Listing[] {
-  if (cluster !== undefined) return [cluster];
+  if (cluster !== undefined) return [{ ...cluster.voters, index: cluster.index, machines: cluster.machines }];
   return configuration.index > 0 && configuration.index <= commitIndex ? [configuration] : [];
+}
+
+function isMajorityOf({ scribes: voters }: Listing, answers: readonly FoundScribe[]): boolean {
+  const heard = voters.filter(({ storageUuid }) => answers.some(({ status }) => status.storageUuid === storageUuid));
+  return 2 * heard.length > voters.length;
 }
 
 export class ServedMachines {
@@ -113,7 +120,9 @@ export class ServedMachines {
   readonly #leaving: Promise<void>[] = [];
   #quotas: readonly MemoryQuota[] = [];
   #base!: MachinesBase;
-  #scribes: readonly string[] = [];
+  #givenScribes: readonly string[] = [];
+  /** The addresses of the voters in the newest listing. All given scribes may have been replaced since the start. */
+  #voters: readonly string[] = [];
   #listedIndex = 0;
 
   constructor(options: ServedMachinesOptions) {
@@ -137,7 +146,7 @@ export class ServedMachines {
     const { machines, log } = this.#options;
     const { worker } = base;
     this.#base = base;
-    this.#scribes = base.place.scribes;
+    this.#givenScribes = base.place.scribes;
     const { quotas, budgetBytes, promisedBytes } = planMemory(machines, limitBytes(), !worker.isIdle);
     this.#quotas = quotas;
     noteServedShards();
@@ -202,7 +211,7 @@ export class ServedMachines {
 
   /** Sets new addresses at which the workers look for scribes. */
   setScribeAddresses(scribes: readonly string[]): void {
-    this.#scribes = scribes;
+    this.#givenScribes = scribes;
     for (const { thread } of this.#served) thread.post({ kind: 'scribes', scribes });
   }
 
@@ -211,6 +220,10 @@ export class ServedMachines {
     this.#stopping.abort();
     announceChange();
     await Promise.all([...this.#leaving, ...this.#served.map(({ thread }) => thread.stop(true))]);
+  }
+
+  get #scribes(): readonly string[] {
+    return [...new Set([...this.#givenScribes, ...this.#voters])];
   }
 
   get #served(): { readonly label: string; readonly thread: ShardThread }[] {
@@ -234,8 +247,9 @@ export class ServedMachines {
       else if (systemClock.now() >= askAt || (worker.isDormant && this.#listedIndex === 0)) {
         const answers = await peers.scribes(this.#scribes).catch(() => []);
         const [newest] = answers.flatMap(({ status }) => listingIn(status)).sort((a, b) => b.index - a.index);
+        if (newest !== undefined && newest.index > this.#listedIndex) this.#noteVoters(newest);
         // A single scribe may have been down, and so may not know of a deletion or a creation yet.
-        if (newest !== undefined && 2 * answers.length > this.#scribes.length) this.#listed(newest);
+        if (newest !== undefined && isMajorityOf(newest, answers)) this.#listed(newest);
         askAt = systemClock.now() + ASK_MILLIS;
       }
       await nextChange(this.#listedIndex === 0 ? LOOK_MILLIS.first : LOOK_MILLIS.later);
@@ -243,10 +257,16 @@ export class ServedMachines {
     peers.close();
   }
 
+  #noteVoters({ scribes }: Listing): void {
+    this.#voters = scribes.map(({ address }) => address);
+  }
+
   #listed(listing: Listing): void {
     if (listing.index <= this.#listedIndex || this.#stopping.signal.aborted) return;
     const isFirst = this.#listedIndex === 0;
     this.#listedIndex = listing.index;
+    this.#noteVoters(listing);
+    this.#base.worker.listing = listing;
     for (const progress of this.#machines) {
       const { wanted, firstShard, listedAt, end } = progress;
       const machine = machineNamed(listing, wanted.name);

@@ -171,7 +171,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly peers?: readonly string[];
   /** The storage uuids of the members that this scribe has listed earlier and no longer lists. Present with `peers`. */
   readonly delisted?: readonly string[];
-  /** True if the scribe's node also runs a worker, at the same address. Otherwise absent, as in older versions. */
+  /** True if the scribe's node also runs a worker of this shard, at the same address. Otherwise absent. */
   readonly hasWorker?: true;
   /** The highest term that the scribe has seen. */
   readonly term: number;
@@ -339,6 +339,11 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
    * takes part in shard 0 only while that log names no state machine. Absent for any other worker.
    */
   readonly isIdle?: true;
+  /**
+   * The committed voters and named machines, as the scribes have told them. Present only if this worker is idle and no
+   * longer follows the log, so that its `configuration` is empty.
+   */
+  readonly listing?: IndexedConfiguration;
   /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
   /**

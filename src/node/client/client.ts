@@ -30,7 +30,7 @@ import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '.
 import { CLUSTER_ID, SHARD, WORKER_ADDRESSES, ZONE } from '../../net/rpc/option-rules.ts';
 import { ask } from '../../net/rpc/peers.ts';
 import { TokenReader } from '../../net/rpc/read-tokens.ts';
-import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
+import { connectTo, firstCluster, isScribe, scribeStatus, statusOver } from '../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
@@ -61,7 +61,7 @@ import {
   type OutOfLineOptions,
   type ProposeOptions,
 } from './log-service.ts';
-import type { Machines } from './machines.ts';
+import type { FirstShard, Machines } from './machines.ts';
 import { Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
 import type { Sharded } from './sharded.ts';
@@ -185,6 +185,7 @@ export class Client implements LogService {
   /** The client of shard 0 that has made this client, or else this client itself. */
   readonly #first: Client;
   readonly #openShard: (clusterId: string, shard: number, search: ShardSearch) => Client;
+  readonly #scribeStatus: FirstShard<Client>['scribeStatus'];
   #machines: Machines<Client> | null = null;
 
   private constructor(
@@ -201,6 +202,8 @@ export class Client implements LogService {
       const borrowed = { release: () => {}, beforeDial };
       return new Client(own, transport, { ...access, clusterId, shard }, borrowed, { first: this, search });
     };
+    this.#scribeStatus = async (address, shard) =>
+      options.discover === false ? null : await scribeStatus(address, { ...access, shard });
     this.#releaseSecurity = release;
     const { zone, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS } = options;
     const addresses = (): readonly string[] => this.#finder.addresses;
@@ -357,6 +360,7 @@ export class Client implements LogService {
     this.#machines ??= new Machines({
       addresses: () => this.#finder.addresses,
       statusWhere: (whyNot, callOptions) => this.#statusWhere(whyNot, callOptions),
+      scribeStatus: this.#scribeStatus,
       open: (clusterId, shard, search) => {
         this.#checkOpen();
         return this.#openShard(clusterId, shard, search);

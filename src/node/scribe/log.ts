@@ -56,7 +56,7 @@ import { WorkerSearch } from './worker-search.ts';
 /** The options of a scribe that concern its log. */
 export type LogOptions = Pick<
   ScribeNodeOptions,
-  'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes' | 'contacts'
+  'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes' | 'contacts' | 'hasWorkerOf'
 > & {
   /** Returns where the scribes run now, if another log of this scribe finds that out. */
   readonly knownScribes?: () => readonly ScribeMember[];

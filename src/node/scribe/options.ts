@@ -20,6 +20,11 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly hasWorker?: boolean;
   /**
+   * Like `hasWorker`, but for the shard of a named machine that has this label.
+   * @internal
+   */
+  readonly hasWorkerOf?: (label: string) => boolean;
+  /**
    * Start even if the file system has no direct I/O (O_DIRECT), such as tmpfs.
    * @defaultValue false
    */
@@ -69,6 +74,7 @@ export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
   allowBuffered: BOOLEAN,
   contacts: FUNCTION,
   hasWorker: BOOLEAN,
+  hasWorkerOf: FUNCTION,
   writing: nested(optionsCheck<WriteOptions>(WRITE_RULES)),
   electionTimeoutMillis: NUMBER,
   maxLeaseMillis: NUMBER,

@@ -303,8 +303,16 @@ export class ScribeShards implements OtherShards {
       },
       status: () => {
         // Operators change the members only in shard 0, so only that shard reports the list of peers.
-        const { peers: _, ...status } = host.status();
-        return { ...status, history: history.status(), alarms: alarms.list() };
+        const { peers: _, hasWorker: hasAnyWorker, ...status } = host.status();
+        const listed = this.#listed(shard);
+        // A scribe that does not know the shard's name yet must assume that its node serves the shard.
+        const hasWorker = listed === undefined ? hasAnyWorker : this.#options.hasWorkerOf?.(listed.label);
+        return {
+          ...status,
+          ...(hasWorker === true && { hasWorker }),
+          history: history.status(),
+          alarms: alarms.list(),
+        };
       },
       shards: {
         status: () => {

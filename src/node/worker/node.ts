@@ -42,7 +42,7 @@ import { SettingsLease } from '../../net/rpc/settings.ts';
 import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
 import type { Metric } from '../../net/status/histogram.ts';
-import type { WorkerStatus } from '../../net/status/status.ts';
+import type { IndexedConfiguration, WorkerStatus } from '../../net/status/status.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import { rangesIn } from '../../wire/data-blob.ts';
 import type { ObjectId } from '../../wire/objects.ts';
@@ -196,6 +196,11 @@ export class WorkerNode implements LogService {
   /** The next incarnation must start from a snapshot that covers this index. 0 if there is no such requirement. */
   #needs: Index = 0;
   #isDormant = false;
+  /**
+   * A committed configuration of shard 0 that the process has learned. A dormant worker passes it on to clients.
+   * @internal
+   */
+  listing: IndexedConfiguration | undefined;
 
   private constructor({ options, transport, opened: { security, release }, clock, onStopped }: WorkerParts) {
     this.#options = options;
@@ -657,6 +662,7 @@ export class WorkerNode implements LogService {
       readiness: this.#readiness,
       needs: this.#needs,
       isDormant: this.#isDormant,
+      listing: () => this.listing,
       ended: (cause, needs) => this.#ended(cause, needs),
     };
   }

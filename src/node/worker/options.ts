@@ -26,6 +26,7 @@ import { ADDRESSES, CLUSTER_ID, SHARD, WORKER_ID, ZONE } from '../../net/rpc/opt
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
 import type { SettingsLease } from '../../net/rpc/settings.ts';
 import type { Access, SharingSecurity } from '../../net/security.ts';
+import type { IndexedConfiguration } from '../../net/status/status.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import type { LogService } from '../client/log-service.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
@@ -155,6 +156,8 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly needs: Index;
   /** True if the worker is idle and the log has a state machine. The worker then only answers statuses. */
   readonly isDormant?: boolean;
+  /** Returns what a dormant worker reports as `WorkerStatus.listing`. */
+  listing?(): IndexedConfiguration | undefined;
   readonly loggedClock: LoggedClock;
   /** History of state machine crashes, shared by all incarnations of this worker. */
   readonly crashes: CrashHistory;

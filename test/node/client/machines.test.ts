@@ -67,7 +67,8 @@ test('a client of a machine whose shards are served by different processes', asy
       [1, 0],
     );
     const held = tenants.map((user) => seats.shard(user).commands.hold({ seat: 'A1', user }, PATIENT));
-    for (const place of [1, 2]) await Promise.all([serve(place, 0), serve(place, place)]);
+    // The leader of shard 0 knows the first place. Only the scribe knows the second place.
+    await Promise.all([serve(1, 0), serve(1, 1), serve(2, 2)]);
     await Promise.all(held);
     const statuses = await Promise.all(shards.shards.map((shard) => shard.status(PATIENT)));
     assert.deepEqual(

@@ -29,7 +29,7 @@ const STATS: Readonly<Record<string, string>> = {
   TcpStatus: 'packets roundTripMicros',
   TimerStats: 'nextMillis pending',
   WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
-    electionTimeoutMillis engine machineSettings
+    electionTimeoutMillis engine listing machineSettings
     isIdle shard heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones
     peers sessions settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };

@@ -29,6 +29,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const services = servicesStatus(current?.jobs?.services.statuses() ?? []);
   const guard = current?.jobs?.guard;
   const answeringNodeMajor = guard?.dependsOnNodeVersion === true ? guard.answeredBy : 0;
+  const listing = options.isDormant === true ? options.listing?.() : undefined;
   return {
     workerId: options.workerId,
     incarnation: current?.identity.incarnation ?? '',
@@ -61,6 +62,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
       index: core?.configuration.id.index ?? 0,
       ...(core?.configuration.configuration ?? { scribes: [] }),
     },
+    ...(listing !== undefined && { listing }),
     tailIndex: core?.tail.index ?? 0,
     haltedAt: core?.halted ?? null,
     missing: core?.missingEntry ?? null,
