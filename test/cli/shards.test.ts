@@ -1,20 +1,31 @@
 /** Runs named machines with `node --serve` and `worker --serve`, and operates their shards from the command line. */
 import assert from 'node:assert/strict';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { serveOption } from '../../src/cli/options/serve.ts';
-import { deleteMachine, listMachines } from '../../src/index.ts';
+import { Client, deleteMachine, listMachines, shardOf } from '../../src/index.ts';
+import { NamedLogs } from '../../src/logs.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
+import { ANYBODY, scribeStatus, workerStatus } from '../../src/net/rpc/status-queries.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { checkHealth } from '../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../src/ops/operator/monitor/cluster-status.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { writeTree } from '../harness/temporary.ts';
+import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
 import { firstLine, start, succeed } from './program.ts';
 
 const PATIENCE_MILLIS = 120_000;
+const SLOW_ELECTIONS = ['--election-timeout-millis', '5000'];
+
+async function launch(context: TestContext, ...args: string[]): Promise<ChildProcess> {
+  const server = start(...args, ...SLOW_ELECTIONS);
+  context.after(() => server.kill('SIGKILL'));
+  await firstLine(server);
+  return server;
+}
 
 test('--serve takes a name, a module and settings', () => {
   assert.deepEqual(serveOption.parse(['seats=./a=b.js,shards=8,only=6+0-2,quota=2GiB'])[0], {
@@ -52,20 +63,13 @@ test('the command line serves, shows and changes the shards of a named machine',
   const [admin = '', listen = '', other = ''] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const cluster = ['--cluster', join(home, 'data', 'cluster.json')];
   const serve = (settings: string) => ['--serve', `seats=${join(home, 'one.mjs')},${settings}`];
-  const patient = ['--election-timeout-millis', '5000'];
-  const launch = async (...args: string[]) => {
-    const server = start(...args, ...patient);
-    context.after(() => server.kill('SIGKILL'));
-    await firstLine(server);
-    return server;
-  };
   const run = (...args: string[]) => succeed(...args, ...cluster);
   const fail = async (...args: string[]) => {
     const { code, stdout, stderr } = await scriptorium(...args, ...cluster);
     assert.notEqual(code, 0, stdout);
     return stdout + stderr;
   };
-  await launch('node', '--dir', join(home, 'data'), '--admin', admin, ...serve('shards=2,only=0'));
+  await launch(context, 'node', '--dir', join(home, 'data'), '--admin', admin, ...serve('shards=2,only=0'));
   const peers = (await readClusterFile(cluster[1]!)).scribes.map(({ address }) => address);
   const poll = () => new ClusterWatch().poll({ scribes: peers, workers: [] });
   const alarmsAre = (wanted: string) =>
@@ -86,7 +90,16 @@ test('the command line serves, shows and changes the shards of a named machine',
     assert.match(printed, /NO_LEADER: shard seats\/1: no running worker/);
   });
 
-  const worker = await launch('worker', ...cluster, '--id', 'w', '--listen', listen, ...serve('shards=2,only=1'));
+  const worker = await launch(
+    context,
+    'worker',
+    ...cluster,
+    '--id',
+    'w',
+    '--listen',
+    listen,
+    ...serve('shards=2,only=1'),
+  );
   await alarmsAre('');
 
   await context.test('the metrics and the dashboard have the shards', async () => {
@@ -110,7 +123,7 @@ test('the command line serves, shows and changes the shards of a named machine',
   });
 
   await context.test('a worker with another number of shards exits', async () => {
-    const printed = await fail('worker', '--id', 'x', '--listen', other, ...patient, ...serve('shards=3'));
+    const printed = await fail('worker', '--id', 'x', '--listen', other, ...SLOW_ELECTIONS, ...serve('shards=3'));
     assert.match(printed, /BAD_OPTION: the machine seats was created with shards: 2/);
   });
 
@@ -123,4 +136,48 @@ test('the command line serves, shows and changes the shards of a named machine',
 
   worker.kill('SIGTERM');
   assert.deepEqual(await once(worker, 'exit'), [0, null]);
+});
+
+test("a machine that runs only on a worker which lacks shard 0's machine", async (context) => {
+  const [node = '', apart = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const directory = temporaryDirectory();
+  const cluster = ['--cluster', join(directory, 'cluster.json')];
+  const patient = { deadlineMillis: PATIENCE_MILLIS };
+  await launch(context, 'node', '--dir', directory, '--address', node);
+  await launch(
+    context,
+    'worker',
+    ...cluster,
+    '--id',
+    'w',
+    '--listen',
+    apart,
+    '--serve',
+    'logs=scriptorium/logs,shards=2',
+  );
+  await until('the worker to leave shard 0', async () => (await workerStatus(apart))?.listing?.machines?.[0]);
+
+  await context.test('is found by a client that knows only the node, or only that worker', async () => {
+    for (const address of [node, apart]) {
+      await using client = await Client.connect({ workers: [address] });
+      const logs = new NamedLogs(await client.machine('logs', patient), patient);
+      for (const name of ['a', 'd']) await logs.log(name).append(Buffer.from(address));
+    }
+  });
+
+  await context.test('has its logs found by `log` in the shards of their names', async () => {
+    assert.notEqual(shardOf('a', 2), shardOf('d', 2));
+    for (const name of ['a', 'd'])
+      assert.equal(await succeed('log', 'read', name, '--shard', 'logs', ...cluster), `${node}\n${apart}\n`);
+  });
+
+  await context.test('is named in the command that an error advises', async () => {
+    const { stderr } = await scriptorium('log', 'read', 'absent', '--shard', 'logs', ...cluster);
+    assert.match(stderr, /`scriptorium log list --shard logs`/);
+  });
+
+  await context.test('is told by the scribe that a deploy need not wait for the node', async () => {
+    const hasWorker = async (shard: number) => (await scribeStatus(node, { ...ANYBODY, shard }))!.hasWorker;
+    assert.deepEqual([await hasWorker(0), await hasWorker(1)], [true, undefined]);
+  });
 });

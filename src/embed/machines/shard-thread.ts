@@ -3,11 +3,13 @@
  * a new thread if the old one fails. A worker stores nothing, so a new thread loses nothing: it rebuilds the state from the
  * scribes. The failure of a thread never reaches the rest of the process.
  */
+
 import type { Socket } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { type Alarms, shown } from '../../base/alarms/alarms.ts';
 import { FAILED_SHARD_WORKER, RECURRING_MILLIS } from '../../base/alarms/kinds.ts';
+import { alarmAimedAt } from '../../base/alarms/shard-advice.ts';
 import { announceChange } from '../../base/changes.ts';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import type { Semaphore } from '../../base/concurrency.ts';
@@ -193,7 +195,10 @@ export class ShardThread {
   }
 
   #show(view: View): void {
-    const alarms = view.alarms.map((alarm) => ({ ...alarm, subject: `${alarm.subject} (${this.#options.label})` }));
+    const { label } = this.#options;
+    const alarms = view.alarms.map((alarm) =>
+      alarmAimedAt(label, { ...alarm, subject: `${alarm.subject} (${label})` }),
+    );
     this.view = { ...view, alarms };
     this.#options.tell({ kind: 'view', view: this.view });
     announceChange();

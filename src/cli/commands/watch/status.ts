@@ -6,6 +6,7 @@
  */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
+import { aimedAt, alarmAimedAt } from '../../../base/alarms/shard-advice.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { formatShare } from '../../../base/format.ts';
 import { describeTransport } from '../../../net/links/links.ts';
@@ -216,7 +217,7 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: str
   if (status.shards !== undefined)
     print(formatTable([SHARD_COLUMNS, ...status.shards.map((shard) => shardRow(shard, alarms).cells)]));
   print(`failure tolerance: ${status.failureTolerance} (how many more voters may be lost before writes stop)`);
-  for (const line of describeServices(status.workers).lines) print(printable(line));
+  for (const line of describeServices(status.workers).lines) print(printable(aimedAt(shard, line)));
   for (const line of describeSpares(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeVersions({ cluster: status })) print(printable(line));
@@ -253,7 +254,7 @@ export const status = defineCommand({
     const recovered = file?.recovered;
     const found = await new ClusterWatch().poll(await inShard(contacts, settings.shard));
     assertReached(found);
-    const alarms = checkHealth({ cluster: found });
+    const alarms = checkHealth({ cluster: found }).map((alarm) => alarmAimedAt(settings.shard, alarm));
     if (settings.json) printJson({ ...found, alarms, ...(recovered !== undefined && { recovered }) });
     else {
       printStatus(found, alarms, settings.shard);

@@ -1,5 +1,6 @@
 /** `top`: shows in the terminal what the dashboard shows, and refreshes it each second. */
 
+import { alarmAimedAt } from '../../../base/alarms/shard-advice.ts';
 import { pause } from '../../../base/clock.ts';
 import type { Health, StatusTable } from '../../../net/status/services.ts';
 import { ClusterWatch, roundsOf } from '../../../ops/operator/monitor/cluster-status.ts';
@@ -117,7 +118,9 @@ export const top = defineCommand({
       refreshMillis = REFRESH_MILLIS * roundsOf(status);
       const { columns = 120, rows = 40 } = stdout;
       const size = isScreen ? { columns, rows: rows - 1 } : { columns: 500, rows: 500 };
-      return screenOf(describeOverview(overviewOf(status)), { ...size, hasColours: stdout.isTTY });
+      const overview = overviewOf(status);
+      const alarms = overview.alarms.map((alarm) => alarmAimedAt(settings.shard, alarm));
+      return screenOf(describeOverview({ ...overview, alarms }), { ...size, hasColours: stdout.isTTY });
     };
     if (!isScreen) {
       print(await draw());

@@ -1,6 +1,7 @@
 /** Connects a CLI command to the leader of a running cluster, to use its named logs or its typed machine. */
 
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
+import { NAMED_LOGS } from '../../../apps/logs/module.ts';
 import { logsStats } from '../../../apps/logs/server/status.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -19,6 +20,9 @@ import { printable } from '../../output.ts';
 export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
+const noLeader = (): ScriptoriumError =>
+  new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; run `scriptorium status` to see why');
+
 /**
  * Returns the leader's status, from which the caller can tell whether the state machine has named logs. A leader that
  * is not ready may not report their statistics yet. So this function waits until the leader reports those statistics or
@@ -33,7 +37,7 @@ async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
     const leader = leaderAmong(found.workers);
     if (leader?.leader != null && (logsStats(leader) !== undefined || leader.notReady === null)) return leader;
   }
-  throw new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; run `scriptorium status` to see why');
+  throw noLeader();
 }
 
 /**
@@ -55,6 +59,22 @@ export async function connectTo(settings: Settings<typeof shardContacts>, refusa
 }
 
 /**
+ * Returns a client for shard 0 if `name` is a machine that spreads its logs over several shards by their names.
+ * Otherwise returns null. The logs of a typed machine are not spread: each shard has the events that it has emitted.
+ */
+async function connectIfSpread(settings: Settings<typeof shardContacts>, name: string): Promise<Client | null> {
+  if (name.includes('/')) return null;
+  const { contacts } = await contactsIn(settings);
+  const { shards = [] } = await new ClusterWatch().poll(contacts);
+  const own = shards.filter(({ machine }) => machine === name);
+  const workers = own.flatMap(({ status }) => status.workers).filter(({ machine }) => machine === NAMED_LOGS.name);
+  if (own.length < 2 || workers.length === 0) return null;
+  const addresses = new Set(workers.flatMap(({ leader }) => leader?.address ?? []));
+  if (addresses.size === 0) throw noLeader();
+  return await Client.connect({ workers: [...addresses], tls: contacts.access?.security });
+}
+
+/**
  * Connects to the cluster, calls `use` with its named logs, and disconnects. Resolves with the exit code for success.
  */
 export async function withLogs(
@@ -62,7 +82,10 @@ export async function withLogs(
   use: (logs: NamedLogs) => Promise<void>,
 ): Promise<number> {
   const refusal = 'which has no named logs: nothing was done; start a cluster with --machine scriptorium/logs';
-  await using client = await connectTo(settings, refusal);
-  await use(new NamedLogs(client, { deadlineMillis: DEADLINE_MILLIS }));
+  const { shard } = settings;
+  const options = { deadlineMillis: DEADLINE_MILLIS };
+  const spread = shard === undefined ? null : await connectIfSpread(settings, shard);
+  await using client = spread ?? (await connectTo(settings, refusal));
+  await use(new NamedLogs(spread === null ? client : await spread.machine(shard!, options), options));
   return EXIT.done;
 }

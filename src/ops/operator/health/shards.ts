@@ -8,6 +8,7 @@
  */
 
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
+import { alarmAimedAt } from '../../../base/alarms/shard-advice.ts';
 import { formatBytes, formatShare } from '../../../base/format.ts';
 import { isStable } from '../../../core/membership.ts';
 import type { ScribeMember } from '../../../core/types.ts';
@@ -56,21 +57,13 @@ const hasSameCause = (one: Alarm, other: Alarm): boolean =>
 /** A scribe begins the message of a shard's alarm with this text, and lists the alarm in its status for shard 0 too. */
 const prefixOf = ({ label }: ShardStatus): string => `shard ${label}: `;
 
-/** Matches a quoted command that acts on one shard, up to its flag `--shard`, if it has that flag. */
-const SHARD_COMMAND =
-  /`((?:scriptorium )?(?:(?:deliveries|rollback|skip|snapshot|timers) |release|upgrade-code)[^`]*?)(?: --shard[^`]*)?`/g;
-
-/** Adds `--shard` to the commands that a text advises. Without the flag, `timers drop` would drop those of shard 0. */
-const aimedAt = ({ label }: ShardStatus, text: string): string =>
-  text.replace(SHARD_COMMAND, `\`$1 --shard ${label}\``);
-
-const inShard = (shard: ShardStatus, found: Alarm): Alarm => ({
-  ...found,
-  subject: found.subject === CLUSTER ? `shard ${shard.label}` : `${found.subject} in shard ${shard.label}`,
-  message: aimedAt(shard, found.message.slice(found.message.startsWith(prefixOf(shard)) ? prefixOf(shard).length : 0)),
-  remedy: aimedAt(shard, found.remedy),
-  shard: shard.label,
-});
+const inShard = (shard: ShardStatus, found: Alarm): Alarm =>
+  alarmAimedAt(shard.label, {
+    ...found,
+    subject: found.subject === CLUSTER ? `shard ${shard.label}` : `${found.subject} in shard ${shard.label}`,
+    message: found.message.slice(found.message.startsWith(prefixOf(shard)) ? prefixOf(shard).length : 0),
+    shard: shard.label,
+  });
 
 const hasWorker = ({ status }: ShardStatus): boolean => status.workers.length + status.unreachableWorkers.length > 0;
 
