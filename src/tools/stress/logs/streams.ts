@@ -196,7 +196,9 @@ class StreamsWorkload implements Workload {
       clients.repeat(() => this.#follow(state, this.#http[position]!, reader, position % 2 ? 'long-poll' : 'sse'));
     clients.repeat(async () => {
       await pause(CATCH_UP_REST_MILLIS);
+      if (!this.#isProducing) return 'done';
       await this.#catchUp(state, random.pick(this.#http), random.pick(state.bookmarks));
+      return;
     });
     this.#keepTrimming(state);
     return 'done';
