@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { decodeAnswer, encodeCommand, encodeQuery } from '../../../src/apps/kv/format.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { Cluster, SMALL_SEGMENTS } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
@@ -17,10 +17,14 @@ import { operate, succeed } from '../../cli/program.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
+/** A short run ends when each of its faults has been injected once. */
+const SHORT_RUN = ['--seconds', '1', '--seed', '7'];
+const LONG_IN_SOAK = budget(SHORT_RUN, ['--seconds', String(SOAK_MINUTES * 60)]);
+
 test('P23: a run that kills all servers and cuts a link is valid, and writes all its result files', async () => {
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
-  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all,partition', '--out-dir', out];
+  const args = [...SHORT_RUN, '--faults', 'kill-all,partition', '--out-dir', out];
   const stdout = await succeed('stress', ...args);
   assert.match(stdout, /kill-all: all servers.*\nfaults +2\nvalid\n$/s);
 
@@ -44,12 +48,13 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
 });
 
-test('streams and consumer groups stay valid and restorable under kills and archive faults', async () => {
+test('streams and consumer groups stay valid and restorable under kills and archive faults', async (context) => {
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
   const faults = 'kill-all,archive-cut,clock-step,copy';
-  const args = ['--seconds', '1', '--seed', '7', '--faults', faults, '--workloads', 'streams,groups'];
+  const args = [...SHORT_RUN, '--faults', faults, '--workloads', 'streams,groups'];
   const stdout = await succeed('stress', ...args, '--out-dir', out);
+  context.diagnostic(stdout);
   const { figures } = JSON.parse(readFileSync(join(out, 'timeline.json'), 'utf8'));
   for (const what of [
     'streams: messages read live',
@@ -62,30 +67,27 @@ test('streams and consumer groups stay valid and restorable under kills and arch
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
 
-/** Each listed fault is injected at least once. The run with TLS covers a full disk. */
-const FAULTS_BY_WORKLOAD = {
-  store: budget(['bit-flip', 'slow-disk', 'frozen-disk', 'lying-disk'], faultsFor(false)),
-  'streams,groups,typed': budget(['power-loss'], faultsFor(false)),
-};
+const ALL_WORKLOADS = ['store', 'streams,groups,typed'];
+/** Outside a soak, the run above covers streams, and the run with TLS covers the other faults of disks. */
+const PLAIN_FAULTS = budget(['power-loss'], faultsFor(false));
 
-for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
-  test(`a run of ${workloads} is valid under ${faults.join(', ')}`, {
+for (const workloads of budget(['groups,typed'], ALL_WORKLOADS))
+  test(`a run of ${workloads} is valid under ${PLAIN_FAULTS.join(', ')}`, {
     skip: noLazyDisk() ?? false,
   }, async (context) => {
     const scratch = temporaryDirectory();
-    const length = budget(['--seconds', '1', '--seed', '7'], ['--seconds', String(SOAK_MINUTES * 60)]);
-    const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', join(scratch, 'results')];
-    const { code, stdout, stderr } = await scriptorium('stress', ...length, ...args);
+    const args = ['--faults', PLAIN_FAULTS.join(), '--workloads', workloads, '--out-dir', join(scratch, 'results')];
+    const { code, stdout, stderr } = await scriptorium('stress', ...LONG_IN_SOAK, ...args);
     context.diagnostic(stderr);
     assert.equal(code, 0, stdout + stderr);
-    for (const fault of faults) assert.ok(stdout.includes(`${fault}: `), stdout);
+    for (const fault of PLAIN_FAULTS) assert.ok(stdout.includes(`${fault}: `), stdout);
   });
 
-for (const workloads of budget(['store'], Object.keys(FAULTS_BY_WORKLOAD)))
+for (const workloads of budget(['store'], ALL_WORKLOADS))
   test(`a run of ${workloads} is valid on embedded nodes`, { skip: noLazyDisk() ?? false }, async () => {
     const faults = budget(['blocked-loop', 'replace-host'], faultsFor(true));
     const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', temporaryDirectory()];
-    const stdout = await succeed('stress', '--embedded', '--seconds', String(budget(1, SOAK_MINUTES * 60)), ...args);
+    const stdout = await succeed('stress', '--embedded', ...LONG_IN_SOAK, ...args);
     assert.match(stdout, /^calls answered through the applications +[1-9]/m);
   });
 
@@ -97,13 +99,18 @@ test('a fault that does not fit the kind of cluster is refused by name', async (
   assert.match((await scriptorium('stress', '--faults', 'restart')).stderr, /--faults restart: it needs --embedded/);
 });
 
-const FAULTS_WITH_TLS: readonly FaultName[] = budget(['full-disk'], faultsFor(false));
+const FAULTS_WITH_TLS: readonly FaultName[] = budget(
+  ['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'],
+  faultsFor(false),
+);
 
 test(`a run with TLS is valid under ${FAULTS_WITH_TLS.join(', ')}`, { skip: noLazyDisk() ?? false }, async () => {
   const run = { seed: 7, directory: temporaryDirectory() };
   const target = await startOwnCluster({ ...run, faults: FAULTS_WITH_TLS, hasCertificates: true });
-  const { verdict, report } = await runStress(target, { ...run, seconds: budget(1, SOAK_MINUTES * 60) });
+  const seconds = budget(1, SOAK_MINUTES * 60);
+  const { verdict, report, faults } = await runStress(target, { ...run, seconds });
   assert.equal(verdict, 'valid', report);
+  assert.deepEqual(new Set(faults.map(({ name }) => name)), new Set(FAULTS_WITH_TLS));
 });
 
 // `stress --cluster` and `bench --cluster` use a cluster that somebody else runs and injects faults into. They must
@@ -112,7 +119,7 @@ test(`a run with TLS is valid under ${FAULTS_WITH_TLS.join(', ')}`, { skip: noLa
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
 
 test("stress and bench work on an existing TLS cluster that loses its leader, and leave its users' keys alone", () =>
-  Cluster.with({ tls: true, workers: 2 }, async (cluster) => {
+  Cluster.with({ tls: true, scribes: 1, workers: 2, format: SMALL_SEGMENTS }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });
     const read = async (...command: readonly string[]): Promise<string> =>
@@ -120,7 +127,7 @@ test("stress and bench work on an existing TLS cluster that loses its leader, an
     await client.propose(encodeCommand(words('SET', 'bank:0:0', 'mine')));
 
     const out = join(cluster.directory, 'results');
-    const running = scriptorium('stress', '--cluster', cluster.clusterFile, '--seconds', '1', '--out-dir', out);
+    const running = scriptorium('stress', '--cluster', cluster.clusterFile, ...SHORT_RUN, '--out-dir', out);
     await until('keys of the run', async () => ((await read('DBSIZE')) === ':1\r\n' ? undefined : true));
     await cluster.process((await cluster.leader()).id).killHard();
     const { code, stdout, stderr } = await running;
