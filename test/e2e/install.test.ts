@@ -11,7 +11,7 @@ import { before, describe, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { freePorts, reservePortBlock } from '../../src/net/free-ports.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { walkThrough } from '../cli/document-programs.ts';
@@ -28,7 +28,8 @@ const folder = join(scratch, 'empty');
 const tarball = packageToTry(scratch);
 
 test('the tutorial does what it says with the installed package', async () => {
-  const env = { ...process.env, PATH: pathWithoutCompiler(join(scratch, 'bin')) };
+  const PATH = pathWithoutCompiler(join(scratch, 'bin'));
+  const env = { ...process.env, PATH, npm_config_audit: 'false', npm_config_prefer_offline: 'true' };
   mkdirSync(folder);
   const withTarball = (script: string): string => script.replace(/\.\/scriptorium-\S+\.tgz/, `"${tarball}"`);
   await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);
@@ -123,7 +124,8 @@ describe('the package without its optional peer dependencies', () => {
   test('names the package to install when a cluster needs an S3 archive', async (context) => {
     const archive = ['--archive', 's3://bucket'];
     useEndpoint('http://127.0.0.1:1');
-    await Cluster.with({ scribes: 1, workers: 1, workerFlags: archive }, async ({ clusterFile }) => {
+    const options = { scribes: 1, workers: 1, format: SMALL_SEGMENTS, workerFlags: archive };
+    await Cluster.with(options, async ({ clusterFile }) => {
       const cluster = ['--cluster', clusterFile];
       const worker = ['worker', ...cluster, '--id', 'light', '--listen', `127.0.0.1:${await reservePortBlock()}`];
       const fleet = ['fleet', 'up', '--dir', '/mnt', '--out-dir', alone, '--ssh', 'a.invalid', '--from', 's3://bucket'];
@@ -138,7 +140,7 @@ describe('the package without its optional peer dependencies', () => {
       context.after(() => started.kill('SIGKILL'));
       await context.test("`check` names a worker that cannot use the cluster's archive", async () => {
         const alarm = await until('the alarm', async () => {
-          await pause(1000); // each question takes a process
+          await pause(3000); // each question takes a process
           const { stdout } = await runCommand(program, 'check', ...cluster);
           return stdout.split('\n').find((line) => REMEDY.test(line));
         });

@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { walkThrough } from '../cli/document-programs.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { outputOf, packageToTry, pathWithoutCompiler } from './packed.ts';
@@ -17,7 +17,16 @@ const scratch = temporaryDirectory();
 const tarball = packageToTry(scratch);
 const PATH = pathWithoutCompiler(join(scratch, 'bin'));
 
-outputOf('npm', 'install', '--prefix', join(scratch, 'pnpm-itself'), '--silent', '--no-audit', 'pnpm@12.31.0');
+outputOf(
+  'npm',
+  'install',
+  '--prefix',
+  join(scratch, 'pnpm-itself'),
+  '--silent',
+  '--no-audit',
+  '--prefer-offline',
+  'pnpm@12.31.0',
+);
 
 const MANAGERS = [
   {
@@ -96,7 +105,7 @@ for (const manager of MANAGERS)
 
     test('names every library that the commands load, in its list of dependencies and in its SBOM', async () => {
       // The demo starts scribes and workers, puts load on them and stops them.
-      scriptorium('demo');
+      scriptorium('demo', '--seconds', '2', '--outstanding', '1');
       scriptorium('certificate', 'init', '--dir', 'with-tls');
       const loaded = packagesIn(readFileSync(loadedFiles, 'utf8'));
       for (const name of ['@peculiar/x509', 'commander', 'hdr-histogram-js', 'node-gyp-build', 'pino'])
@@ -112,7 +121,7 @@ for (const manager of MANAGERS)
     });
 
     test('keeps node_modules unchanged when commands run', async () => {
-      await Cluster.with({ scribes: 1, workers: 1 }, async ({ clusterFile }) => {
+      await Cluster.with({ scribes: 1, workers: 1, format: SMALL_SEGMENTS }, async ({ clusterFile }) => {
         assert.match(scriptorium('status', '--cluster', clusterFile), /lease ms/);
       });
       assert.equal(installedFiles(), filesAfterInstall);

@@ -14,7 +14,7 @@ function pack(directory: string): string {
   outputOf('tar', '-xzf', tarball, '-C', directory);
   const prebuilt = join(directory, 'package', 'prebuilds', `linux-${process.arch}`, 'scriptorium.glibc.node');
   cpSync(join(ROOT, 'build', 'Release', 'scriptorium.node'), prebuilt);
-  outputOf('tar', '-czf', tarball, '-C', directory, 'package');
+  outputOf('tar', '--use-compress-program=gzip --fast', '-cf', tarball, '-C', directory, 'package');
   return tarball;
 }
 
