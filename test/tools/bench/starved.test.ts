@@ -13,7 +13,7 @@ import { describe, type TestContext, test } from 'node:test';
 import type { Limit } from '../../../src/tools/bench/limit.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
 import { warningsOf } from '../../../src/tools/bench/summary.ts';
-import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
+import { Cluster, type ClusterOptions, SMALL_SEGMENTS } from '../../../src/tools/cluster/cluster.ts';
 import { LazyDisk, noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { start } from '../../cli/program.ts';
 import { ControlGroup } from '../../harness/control-group.ts';
@@ -101,28 +101,30 @@ async function bench(context: TestContext, starved: Starved, plan: readonly stri
 }
 
 const LARGER = ['--value-bytes', '8192'];
+/** Only the cases that starve a disk depend on the number of scribes. */
+const ONE_SCRIBE = { scribes: 1, format: SMALL_SEGMENTS };
 
 const CASES: readonly (readonly [string, Starved, ...Limit['kind'][]])[] = [
   // A quorum does not need that disk, so any of the usual limits is right.
   ['a slow disk on one scribe', { slowDisks: 1 }, 'processors', 'load', 'leader', 'snapshots', 'disk-latency'],
   ['a slow disk on two scribes', { slowDisks: 2 }, 'disk-latency'],
   ['capped disk bandwidth', { diskCappedAt: /^writing /, flags: LARGER }, 'disk-bandwidth'],
-  ['delay', { options: { relayed: true, speed: { delayMillis: 25 } } }, 'link-latency'],
+  ['delay', { options: { ...ONE_SCRIBE, relayed: true, speed: { delayMillis: 25 } } }, 'link-latency'],
   [
     'a narrow link',
-    { options: { relayed: true, speed: { bytesPerSecond: 2 * MIB } }, flags: LARGER },
+    { options: { ...ONE_SCRIBE, relayed: true, speed: { bytesPerSecond: 2 * MIB } }, flags: LARGER },
     'link-bandwidth',
   ],
-  ['a busy leader', { busy: 'leader' }, 'leader'],
+  ['a busy leader', { options: ONE_SCRIBE, busy: 'leader' }, 'leader'],
   [
     'a slow apply',
     {
-      options: { machine: SLOW_MACHINE },
+      options: { ...ONE_SCRIBE, machine: SLOW_MACHINE },
       flags: ['--machine', SLOW_MACHINE, '--calls', CALLS, '--allow-random-commands'],
     },
     'machine',
   ],
-  ['a starved load generator', { busy: 'load' }, 'load'],
+  ['a starved load generator', { options: ONE_SCRIBE, busy: 'load' }, 'load'],
 ];
 
 describe('bench names the limit', { skip: noLazyDisk() ?? false }, () => {
