@@ -44,6 +44,8 @@ async function sweep({ position, name, count }: DistinctCall): Promise<boolean> 
 
 // The first run meets the shortage before any module is loaded on demand.
 const first = await run('the first call', { target: ANY_CALL, skipped: 0, millis: LENGTHS_MILLIS.at(-1)! });
+// The next run only lists the distinct calls, which is needless if no shortage is to begin at them.
+if (Number(repetitions) === 0 && first.failures > 0) process.exit(0);
 const { calls } = await run('no call', { target: NO_CALL, skipped: 0, millis: 0 });
 const made = calls.filter((call) => call.count > 0 && new RegExp(only).test(call.name));
 assert.ok(first.failures > 0 || made.length > 0, 'the act makes no call of this kind');
