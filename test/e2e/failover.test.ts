@@ -6,12 +6,13 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { workerTiming } from '../../src/core/timing.ts';
-import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { budget } from '../harness/tier.ts';
-import { type Fault, idsOf, killLeader, restart, survive } from './survive.ts';
+import { sharedCluster, type WithCluster } from './shared-cluster.ts';
+import { type Fault, idsOf, killLeader, restart, survive, WRITES_BETWEEN } from './survive.ts';
 
 /** How many times a fault is repeated. */
 const ROUNDS = budget(2, 10);
@@ -40,12 +41,12 @@ const killScribe: Fault = (cluster, round) =>
 
 const killWorkers: Fault = (cluster) => killAndRestart(cluster, [], idsOf(cluster.workers));
 
-async function stopLeaders(context: TestContext, options: ClusterOptions): Promise<void> {
+async function stopLeaders(context: TestContext, onCluster: WithCluster): Promise<void> {
   let transferred = 0;
   const stop: Fault = async (cluster) => {
     if (await stopLeader(cluster)) transferred += 1;
   };
-  await survive(context, stop, FEWER, options);
+  await survive(context, stop, FEWER, onCluster);
   context.diagnostic(`${transferred} of ${FEWER} handed over`);
   // A leader gives up the handover if the test machine stalls for an election timeout, but that cannot happen always.
   assert.ok(transferred > 0);
@@ -54,60 +55,16 @@ async function stopLeaders(context: TestContext, options: ClusterOptions): Promi
 describe('three scribes, three workers, eight clients', () => {
   for (const tls of budget([true], [false, true]))
     test(`survive kill -9 of the leader, again and again (P24, C12), TLS: ${tls}`, (context) =>
-      survive(context, killLeader, ROUNDS, { tls }));
+      survive(context, killLeader, ROUNDS, (use) => withCluster({ tls }, use)));
   for (const tls of budget([false], [false, true])) {
+    const onCluster = sharedCluster({ tls });
     test(`survive planned stops of the leader, handing over (P38, O02), TLS: ${tls}`, (context) =>
-      stopLeaders(context, { tls }));
+      stopLeaders(context, onCluster));
     test(`survive kill -9 of a scribe, each restarted on its directory (S42, S46), TLS: ${tls}`, (context) =>
-      survive(context, killScribe, budget(1, 5), { tls }));
+      survive(context, killScribe, budget(1, 5), onCluster));
     test(`survive kill -9 of all workers (P23), TLS: ${tls}`, (context) =>
-      survive(context, killWorkers, budget(1, 2), { tls }));
+      survive(context, killWorkers, budget(1, 2), onCluster));
   }
-});
-
-// Leaders that answer reads on a lease (R22) must never return stale data, however they fail and return.
-
-const LEASE_MILLIS = 250;
-const LEASES = {
-  workerFlags: ['--lease-millis', `${LEASE_MILLIS}`],
-  scribeFlags: ['--max-lease-millis', `${LEASE_MILLIS}`],
-};
-
-const holdsLease = (cluster: Cluster, id: string): Promise<true> =>
-  until(`${id} to hold a lease`, async () =>
-    (await cluster.workerStatus(id))?.lease.held === true ? true : undefined,
-  );
-
-/** Freezes a leader that holds a lease, and resumes it when another worker leads. It must notice the expired lease. */
-const freezeLeader: Fault = async (cluster) => {
-  const { id } = await cluster.leader();
-  await holdsLease(cluster, id);
-  cluster.process(id).kill('SIGSTOP');
-  const next = await cluster.leader([id]);
-  cluster.process(id).kill('SIGCONT');
-  await holdsLease(cluster, next.id);
-};
-
-describe('three scribes, three workers, eight clients, leases', () => {
-  test('survive a frozen leader, twice, without a stale read (R22, P18)', (context) =>
-    survive(context, freezeLeader, 2, LEASES));
-
-  test('survive kill -9 of the leader (R9, R22)', (context) => survive(context, killLeader, 1, LEASES));
-
-  test('a leader holds no lease when the scribes grant less time than it asks for', async () => {
-    await withCluster(
-      { workerFlags: LEASES.workerFlags, scribeFlags: ['--max-lease-millis', '100'] },
-      async (cluster) => {
-        const { id } = await cluster.leader();
-        const status = await cluster.workerStatus(id);
-        assert.deepEqual(status?.lease, { millis: LEASE_MILLIS, held: false });
-        assert.equal((await cluster.scribeStatus('a'))?.maxLeaseMillis, 100);
-        const shown = await scriptorium('status', '--cluster', cluster.clusterFile);
-        assert.match(shown.stdout, /^a .* 100$/m);
-        assert.match(shown.stdout, new RegExp(`^${id} .* not held .*$`, 'm'));
-      },
-    );
-  });
 });
 
 // With more workers than the leader sends its log to, the remaining workers read the log from the scribes (§3).
@@ -131,6 +88,8 @@ async function allApply(cluster: Cluster): Promise<void> {
 }
 
 describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, () => {
+  const onCluster = sharedCluster({ workers: WORKERS });
+
   test('all workers apply every entry after kill -9 of the leader (P24)', (context) =>
     survive(
       context,
@@ -139,7 +98,7 @@ describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, ()
         await allApply(cluster);
       },
       budget(1, 3),
-      { workers: WORKERS },
+      onCluster,
     ));
 
   test('all workers apply every entry when learners are killed one after another (P24)', (context) =>
@@ -153,6 +112,54 @@ describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, ()
         await allApply(cluster);
       },
       KILLS,
-      { workers: WORKERS },
+      onCluster,
     ));
+});
+
+// Leaders that answer reads on a lease (R22) must never return stale data, however they fail and return.
+
+const LEASE_MILLIS = 250;
+const LEASES = {
+  workerFlags: ['--lease-millis', `${LEASE_MILLIS}`],
+  scribeFlags: ['--max-lease-millis', `${LEASE_MILLIS}`],
+};
+
+const holdsLease = (cluster: Cluster, id: string): Promise<true> =>
+  until(`${id} to hold a lease`, async () =>
+    (await cluster.workerStatus(id))?.lease.held === true ? true : undefined,
+  );
+
+/** Freezes a leader that holds a lease, and resumes it when another worker leads. It must notice the expired lease. */
+const freezeLeader: Fault = async (cluster, _, load) => {
+  const { id } = await cluster.leader();
+  await holdsLease(cluster, id);
+  cluster.process(id).kill('SIGSTOP');
+  const next = await cluster.leader([id]);
+  await load.moreWrites(WRITES_BETWEEN); // These writes make the frozen leader's state stale.
+  cluster.process(id).kill('SIGCONT');
+  await holdsLease(cluster, next.id);
+};
+
+describe('three scribes, three workers, eight clients, leases', () => {
+  const onCluster = sharedCluster(LEASES);
+
+  test('survive a frozen leader, twice, without a stale read (R22, P18)', (context) =>
+    survive(context, freezeLeader, 2, onCluster));
+
+  test('survive kill -9 of the leader (R9, R22)', (context) => survive(context, killLeader, 1, onCluster));
+});
+
+test('a leader holds no lease when the scribes grant less time than it asks for', async () => {
+  await withCluster(
+    { scribes: 1, workers: 1, workerFlags: LEASES.workerFlags, scribeFlags: ['--max-lease-millis', '100'] },
+    async (cluster) => {
+      const { id } = await cluster.leader();
+      const status = await cluster.workerStatus(id);
+      assert.deepEqual(status?.lease, { millis: LEASE_MILLIS, held: false });
+      assert.equal((await cluster.scribeStatus('a'))?.maxLeaseMillis, 100);
+      const shown = await scriptorium('status', '--cluster', cluster.clusterFile);
+      assert.match(shown.stdout, /^a .* 100$/m);
+      assert.match(shown.stdout, new RegExp(`^${id} .* not held .*$`, 'm'));
+    },
+  );
 });

@@ -21,13 +21,13 @@ import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { operate } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { formatCluster } from '../harness/formatted.ts';
+import { verifyLogs } from './operations.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
-import { PacedLoad } from './survive.ts';
+import { sharedCluster } from './shared-cluster.ts';
+import { PacedLoad, WRITES_BETWEEN } from './survive.ts';
 
 const SEED = 20_261_125;
-/** Acknowledged writes between one step and the next. */
-const WRITES_BETWEEN = 100;
 
 interface Listed {
   readonly changing: boolean;
@@ -49,12 +49,12 @@ async function moveScribe({ scribes }: Cluster, id: string, to?: string): Promis
   return scribes[at];
 }
 
-/** Runs `use` under load, and then checks that the clients' history is linearizable. */
-async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): Promise<string> {
+/** Runs `use` under a load whose keys have `prefix`, and then checks that the clients' history is linearizable. */
+async function underLoad(cluster: Cluster, prefix: string, use: (load: Load) => Promise<void>): Promise<string> {
   const addresses = cluster.workers.map((worker) => worker.address);
   const redis = cluster.workers.map((worker) => worker.redis);
   const accesses = [0, 1, 2].flatMap((first) => [new RedisAccess(redis, first), new ClientAccess(addresses)]);
-  using load = new PacedLoad(accesses, new Random(SEED));
+  using load = new PacedLoad(accesses, new Random(SEED), { prefix });
   load.start();
   await load.moreWrites(WRITES_BETWEEN);
   await use(load);
@@ -63,14 +63,16 @@ async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): 
   const history = await load.finish();
   const { verdict, report } = checkHistory(history);
   assert.equal(verdict, 'valid', report);
-  await operate(cluster, 'verify');
+  await verifyLogs(cluster);
   return `${history.length} calls`;
 }
 
 describe('the members of a running cluster', () => {
+  const onCluster = sharedCluster({ workers: 2 });
+
   test('P27 R26: a scribe whose disk is lost is replaced under load with one command, under its own name', (context) =>
-    withCluster({}, async (cluster) => {
-      const counts = await underLoad(cluster, async (load) => {
+    onCluster(async (cluster) => {
+      const counts = await underLoad(cluster, 'lost:', async (load) => {
         await cluster.process('c').killHard();
         await load.moreWrites(WRITES_BETWEEN);
         await cluster.startNonVoter('c', 'c');
@@ -94,8 +96,8 @@ describe('the members of a running cluster', () => {
     }));
 
   test('P27 R27: a scribe that was replaced while it was down does not disturb the cluster when it returns', () =>
-    withCluster({}, async (cluster) => {
-      await underLoad(cluster, async (load) => {
+    onCluster(async (cluster) => {
+      await underLoad(cluster, 'returned:', async (load) => {
         await cluster.process('c').killHard();
         const { address } = await cluster.startNonVoter('d');
         await members(cluster, 'replace', '--id', 'c', '--non-voter', address);
@@ -119,55 +121,54 @@ describe('the members of a running cluster', () => {
         assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
       });
     }));
-
-  test('R26: unsafe changes of the members are refused', (context) =>
-    withCluster({ workers: 1 }, async (cluster) => {
-      const { clusterFile } = cluster;
-      const c = cluster.scribes[2]!;
-      await members(cluster, 'remove', '--id', 'c');
-      await cluster.process('c').stop();
-      const before = snapshot(c.directory);
-      const join = (directory: string) => [
-        'scribe',
-        '--dir',
-        directory,
-        '--cluster',
-        clusterFile,
-        '--id',
-        'x',
-        '--listen',
-        c.address,
-      ];
-      await context.test("`scribe --cluster` refuses another scribe's directory, and leaves it unchanged", async () => {
-        await assertRefused(join(c.directory), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
-        assert.deepEqual(snapshot(c.directory), before);
-      });
-      await context.test('`scribe --cluster` refuses a directory that holds other files', async () => {
-        await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
-      });
-      await cluster.startScribe('c');
-      const add = ['members', 'add', '--cluster', clusterFile, '--non-voter'];
-      await context.test('`members add` refuses a disk that has voted before', async () => {
-        await assertRefused([...add, c.address], {
-          exit: 3,
-          code: 'NOT_EMPTY',
-          reason: /start it on a blank directory/,
-        });
-      });
-      await context.test("`members add` refuses a worker's address", async () => {
-        await assertRefused([...add, cluster.workers[0]!.address], {
-          exit: 2,
-          code: 'BAD_OPTION',
-          reason: /is a worker/,
-        });
-      });
-      await context.test('`members remove` refuses to remove the last scribe', async () => {
-        await members(cluster, 'remove', '--id', 'b');
-        const remove = ['members', 'remove', '--cluster', clusterFile, '--id', 'a'];
-        await assertRefused(remove, { exit: 1, code: 'CHANGE_REFUSED', reason: /the last scribe/ });
-      });
-    }));
 });
+
+test('R26: unsafe changes of the members are refused', (context) =>
+  withCluster({ scribes: 2, workers: 1 }, async (cluster) => {
+    const { clusterFile } = cluster;
+    const b = cluster.scribes[1]!;
+    await members(cluster, 'remove', '--id', 'b');
+    await cluster.process('b').stop();
+    const before = snapshot(b.directory);
+    const join = (directory: string) => [
+      'scribe',
+      '--dir',
+      directory,
+      '--cluster',
+      clusterFile,
+      '--id',
+      'x',
+      '--listen',
+      b.address,
+    ];
+    await context.test("`scribe --cluster` refuses another scribe's directory, and leaves it unchanged", async () => {
+      await assertRefused(join(b.directory), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
+      assert.deepEqual(snapshot(b.directory), before);
+    });
+    await context.test('`scribe --cluster` refuses a directory that holds other files', async () => {
+      await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
+    });
+    await cluster.startScribe('b');
+    const add = ['members', 'add', '--cluster', clusterFile, '--non-voter'];
+    await context.test('`members add` refuses a disk that has voted before', async () => {
+      await assertRefused([...add, b.address], {
+        exit: 3,
+        code: 'NOT_EMPTY',
+        reason: /start it on a blank directory/,
+      });
+    });
+    await context.test("`members add` refuses a worker's address", async () => {
+      await assertRefused([...add, cluster.workers[0]!.address], {
+        exit: 2,
+        code: 'BAD_OPTION',
+        reason: /is a worker/,
+      });
+    });
+    await context.test('`members remove` refuses to remove the last scribe', async () => {
+      const remove = ['members', 'remove', '--cluster', clusterFile, '--id', 'a'];
+      await assertRefused(remove, { exit: 1, code: 'CHANGE_REFUSED', reason: /the last scribe/ });
+    });
+  }));
 
 async function leaderOf(cluster: Cluster): Promise<{ id: string; term: number | undefined }> {
   const { id } = await cluster.leader();
@@ -202,8 +203,10 @@ async function move(cluster: Cluster, ...ids: readonly string[]): Promise<void> 
 }
 
 describe('scribes that have moved', () => {
+  const onCluster = sharedCluster({ workers: 2 });
+
   test('N18: are found without a command when one moves, two of three move, or two swap addresses', () =>
-    withCluster({ workers: 2 }, async (cluster) => {
+    onCluster(async (cluster) => {
       await write(cluster);
       await move(cluster, 'c');
       await untilLearned(cluster);
@@ -228,7 +231,7 @@ describe('scribes that have moved', () => {
     }));
 
   test('N18: rejoin the cluster when all of them move at once', () =>
-    withCluster({ workers: 2 }, async (cluster) => {
+    onCluster(async (cluster) => {
       await write(cluster);
       await until('the scribes to know the workers', () =>
         cluster.scribes.every(({ directory }) => existsSync(join(directory, 'workers'))) ? true : undefined,
@@ -251,7 +254,7 @@ describe('scribes that have moved', () => {
     }));
 
   test('N18 R26: are recorded by `members moved`, which trusts no copied directory and no foreign scribe', () =>
-    withCluster({ workers: 1 }, async (cluster) => {
+    onCluster(async (cluster) => {
       await write(cluster);
       const known = cluster.scribes[2]!.address;
       await cluster.process('c').stop();

@@ -19,11 +19,10 @@ import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
-import { eightClients, idsOf, restart } from './survive.ts';
+import { eightClients, idsOf, restart, WRITES_BETWEEN } from './survive.ts';
 
 /** Random faults in each round, after every fault has been injected once. */
 const RANDOM_FAULTS = budget(0, 8);
-const WRITES_BETWEEN = 100;
 /** A soak needs room for the log of a whole day. */
 const DISK_MEBIBYTES = budget(512, 32 * 1024);
 
@@ -86,7 +85,7 @@ test('a cluster under mixed faults loses no acknowledged write, and still stops 
   skip: noLoopDisks(),
 }, async (context) => {
   const end = Date.now() + (SOAK_MINUTES / 4) * 60_000;
-  const cluster = await createCluster({ format: SMALL_SEGMENTS });
+  const cluster = await createCluster({ workers: budget(2, 3), format: SMALL_SEGMENTS });
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), DISK_MEBIBYTES);
   try {
     await cluster.formatIn('c', join(disk.path, 'c'));

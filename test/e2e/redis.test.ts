@@ -5,13 +5,13 @@ import { test } from 'node:test';
 import { Redis } from 'ioredis';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
-import { withCluster } from '../harness/cluster.ts';
 import { missing } from '../harness/missing.ts';
-
+import { budget } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
+import { sharedCluster } from './shared-cluster.ts';
 
 const portOf = (address: string): string => address.slice(address.lastIndexOf(':') + 1);
-const TWO_WORKERS = { workers: 2 };
+const onCluster = sharedCluster({ scribes: 1, workers: 2 });
 
 /** Both Redis ports, the leader's first. */
 async function redisPorts(cluster: Cluster): Promise<string[]> {
@@ -23,9 +23,9 @@ async function redisPorts(cluster: Cluster): Promise<string[]> {
 test('redis-benchmark runs to its end without an error on the leader', {
   skip: missing('redis-benchmark'),
 }, async (context) => {
-  await withCluster(TWO_WORKERS, async (cluster) => {
+  await onCluster(async (cluster) => {
     const [leader = ''] = await redisPorts(cluster);
-    const load = ['-t', 'set,get,incr', '-n', '100000', '-c', '50', '-P', '16', '-q'];
+    const load = ['-t', 'set,get,incr', '-n', budget('20000', '100000'), '-c', '50', '-P', '16', '-q'];
     const { code, stdout, stderr } = await runCommand('redis-benchmark', '-p', leader, ...load);
     const results = stdout.split(/[\r\n]+/).filter((line) => line.includes('requests per second'));
     for (const line of results) context.diagnostic(line.trim());
@@ -41,7 +41,7 @@ test('redis-benchmark runs to its end without an error on the leader', {
 test('redis-cli reads on each worker what it wrote on the other', {
   skip: missing('redis-cli'),
 }, async (context) => {
-  await withCluster(TWO_WORKERS, async (cluster) => {
+  await onCluster(async (cluster) => {
     const [leader = '', learner = ''] = await redisPorts(cluster);
     const cli = async (port: string, ...words: string[]): Promise<string> => {
       const { code, stdout, stderr } = await runCommand('redis-cli', '-p', port, ...words);
@@ -67,7 +67,7 @@ test('redis-cli reads on each worker what it wrote on the other', {
 });
 
 test('ioredis works with its default options, except for commands that need the Redis engine', async () => {
-  await withCluster(TWO_WORKERS, async (cluster) => {
+  await onCluster(async (cluster) => {
     for (const port of await redisPorts(cluster)) {
       const redis = new Redis({ port: Number(port), host: '127.0.0.1' });
       try {

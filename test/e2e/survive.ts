@@ -5,21 +5,23 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess, type StoreAccess } from '../../src/tools/stress/store-access.ts';
-import { operate } from '../cli/program.ts';
-import { withCluster } from '../harness/cluster.ts';
-import { Throttle } from '../harness/tier.ts';
+import { budget, Throttle } from '../harness/tier.ts';
+import { verifyLogs } from './operations.ts';
 import { RedisAccess } from './redis-access.ts';
+import type { WithCluster } from './shared-cluster.ts';
 
 const SEED = 20_261_124;
 /** Acknowledged writes that must come through after every fault before the next. */
-const WRITES_BETWEEN = 100;
+export const WRITES_BETWEEN = budget(40, 100);
+/** A slowed client pauses this many times between two calls. Several short pauses let it return to full speed soon. */
+const PAUSES = 4;
 
-export type Fault = (cluster: Cluster, round: number) => Promise<void>;
+export type Fault = (cluster: Cluster, round: number, load: Load) => Promise<void>;
 
 export const killLeader = async (cluster: Cluster): Promise<void> => {
   const { id } = await cluster.leader();
@@ -43,7 +45,10 @@ export class PacedLoad extends Load {
   constructor(accesses: readonly StoreAccess[], random: Random, options: { readonly prefix?: string } = {}) {
     const throttle = new Throttle();
     const paced = (access: StoreAccess): StoreAccess => ({
-      ready: () => throttle.next().then(() => access.ready()),
+      async ready() {
+        for (let count = 0; count < PAUSES; count += 1) await throttle.next();
+        await access.ready();
+      },
       call: (...call) => access.call(...call),
       close: () => access.close(),
     });
@@ -60,36 +65,42 @@ export class PacedLoad extends Load {
   }
 }
 
-export function eightClients(cluster: Cluster, seed = SEED, prefix = ''): Load {
+export function eightClients(cluster: Cluster, seed: number, prefix: string): Load {
   const redis = cluster.workers.map((worker) => worker.redis);
   const addresses = cluster.workers.map((worker) => worker.address);
   const accesses = [0, 1, 2, 3].flatMap((first) => [new RedisAccess(redis, first), new ClientAccess(addresses)]);
   return new PacedLoad(accesses, new Random(seed), { prefix });
 }
 
-async function eightWithCertificates(cluster: Cluster): Promise<Load> {
-  const tls = await cluster.certify('client', 'load');
+async function eightWithCertificates(cluster: Cluster, prefix: string): Promise<Load> {
+  const tls = await cluster.certify('client', `${prefix}client`);
   const addresses = cluster.workers.map((worker) => worker.address);
   return new PacedLoad(
     Array.from({ length: 8 }, () => new ClientAccess(addresses, tls)),
     new Random(SEED),
-    { prefix: '' },
+    { prefix },
   );
 }
+
+/** Numbers the loads, so that each load has its own keys in a shared cluster. */
+let loads = 0;
 
 /** Injects `fault` `times` times under load. Then checks the clients' history and verifies the scribes' logs. */
 export async function survive(
   context: TestContext,
   fault: Fault,
   times: number,
-  options: ClusterOptions = {},
+  onCluster: WithCluster,
 ): Promise<void> {
-  await withCluster(options, async (cluster) => {
-    using load = options.tls === true ? await eightWithCertificates(cluster) : eightClients(cluster);
+  await onCluster(async (cluster) => {
+    loads += 1;
+    const prefix = `load${loads}-`;
+    using load =
+      cluster.tls === undefined ? eightClients(cluster, SEED, prefix) : await eightWithCertificates(cluster, prefix);
     load.start();
     await load.moreWrites(WRITES_BETWEEN);
     for (let round = 0; round < times; round += 1) {
-      await fault(cluster, round);
+      await fault(cluster, round, load);
       await load.moreWrites(WRITES_BETWEEN);
       load.nextKeySet();
       await load.moreWrites(WRITES_BETWEEN);
@@ -105,6 +116,6 @@ export async function survive(
       ),
     );
 
-    await operate(cluster, 'verify');
+    await verifyLogs(cluster);
   });
 }

@@ -9,7 +9,7 @@ import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { createCluster } from '../harness/cluster.ts';
-import { PacedLoad } from './survive.ts';
+import { PacedLoad, WRITES_BETWEEN } from './survive.ts';
 
 const ZONES: Readonly<Record<string, string>> = { a: 'x', b: 'y', c: 'z', d: 'z', w1: 'x', w2: 'y' };
 
@@ -55,7 +55,7 @@ test('a spare replaces a dead scribe, and the cluster then survives the loss of 
       new Random(40),
     );
     load.start();
-    await load.moreWrites(100);
+    await load.moreWrites(WRITES_BETWEEN);
     await cluster.process('c').killHard();
     await until('the spare to vote', async () => {
       const { scribes = [], outgoing } = (await cluster.workerStatus('w2'))?.configuration ?? {};
@@ -64,10 +64,10 @@ test('a spare replaces a dead scribe, and the cluster then survives the loss of 
     assert.match((await run('status')).stdout, /ago: spare d replaces scribe c/);
     assert.match((await run('check')).stdout, /no spare is ready/);
     await cluster.startScribe('c', ['--zone', 'z']);
-    await load.moreWrites(100);
+    await load.moreWrites(WRITES_BETWEEN);
 
     await Promise.all(['b', 'w2'].map((id) => cluster.process(id).killHard()));
-    await load.moreWrites(100);
+    await load.moreWrites(WRITES_BETWEEN);
     const { verdict, report } = checkHistory(await load.finish());
     assert.equal(verdict, 'valid', report);
 
