@@ -8,6 +8,7 @@ import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { KIND } from '../../src/apps/redis/replication/entries.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { Archive } from '../../src/ops/archive/archive.ts';
+import { createKeyFile } from '../../src/ops/archive/key-file.ts';
 import { archiveStats } from '../../src/ops/archive/service/status.ts';
 import { openStore } from '../../src/ops/archive/store/open.ts';
 import { committedCommands } from '../../src/ops/operator/control/committed-commands.ts';
@@ -21,11 +22,13 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { listingOf } from '../ops/archive/listing.ts';
 import { damage, filesOf } from '../ops/operator/archive/archived.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
+import { takeSnapshotOf } from './operations.ts';
 
 test('an operator can turn an archive on, move it and turn it off', async (context) => {
   const path = temporaryDirectory();
   const at = (name: string): string => join(path, name);
-  for (const name of ['key', 'other-key']) await succeed('archive', 'key', at(name));
+  await succeed('archive', 'key', at('key'));
+  await createKeyFile(at('other-key'));
   const workerFlags = ['--archive', at('first'), '--archive-key', at('key')];
   await withCluster({ scribes: 1, workers: 1, workerFlags }, async (cluster) => {
     const where = ['--cluster', cluster.clusterFile];
@@ -103,7 +106,7 @@ test('a Redis engine is archived when the archive is set after its workers have 
     const write = () => runCommand('redis-cli', '-p', portOf(leader.redis), '-r', '20', 'incr', 'sales');
     await write();
     await succeed('archive', 'set', path, '--cluster', cluster.clusterFile);
-    await succeed('snapshot', 'take', '--cluster', cluster.clusterFile);
+    await takeSnapshotOf(cluster);
     await write();
     const { commitIndex } = (await cluster.workerStatus(leader.id))!;
     await until('all is archived', async () => {
@@ -211,7 +214,7 @@ test('named logs are restored from archived data blobs', async (context) => {
         for (const record of half) await log.append(Buffer.from(record));
         await until('a data blob in the archive', async () => (await dataBlobs()) > before || undefined);
         if (before > 0) continue;
-        await operate(cluster, 'snapshot', 'take');
+        await takeSnapshotOf(cluster);
         await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
       }
       rmSync(filesOf(archive, 'packs')[0]!);
@@ -265,7 +268,7 @@ test(
     const url = await archiveOf(options, async (cluster, archive) => {
       const redis = await RedisClient.connect(cluster.workers[0]!.redis);
       await redis.call('SET', 'first', '1');
-      await operate(cluster, 'snapshot', 'take');
+      await takeSnapshotOf(cluster);
       await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
       for (const words of [
         ['SET', 'second', '2'],

@@ -7,6 +7,7 @@ import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } f
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
+import { pause } from '../../src/base/clock.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Verdict } from '../../src/ops/operator/monitor/check.ts';
@@ -21,10 +22,13 @@ import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { budget } from '../harness/tier.ts';
 import { connect } from './certificate-steps.ts';
 
 const SECRET = 'a-password-that-nobody-must-see';
 const DISK_MEBIBYTES = 64;
+/** Keeps a load from taking the processors from the commands that the test starts. */
+const WRITE_PAUSE_MILLIS = budget(50, 0);
 
 /** Makes a copy of the program that reports an old version number. Returns the path of its main script. */
 function oldProgram(directory: string): string {
@@ -171,7 +175,10 @@ describe('check', () => {
       const command = encodeCommand(['SET', SECRET, SECRET].map((word) => Buffer.from(word)));
       let isOver = false;
       const write = async (): Promise<void> => {
-        while (!isOver) await client.propose(command);
+        while (!isOver) {
+          await client.propose(command);
+          await pause(WRITE_PAUSE_MILLIS);
+        }
       };
       const writing = [write(), write(), write(), write()];
       const report = join(cluster.directory, 'report.json');
@@ -231,7 +238,7 @@ describe('check', () => {
 // What an operator sees of an outage: a few log lines at the default level, a `status` that fails, and workers that
 // report why they are not ready.
 
-const CLIENTS = 40;
+const CLIENTS = budget(10, 40);
 /** The most lines that all processes together may log between the loss of a leader and a scribe and their return. */
 const MAX_LINES = 14;
 const DEADLINE_MILLIS = 20_000;

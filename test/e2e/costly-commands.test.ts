@@ -57,7 +57,12 @@ const VARIANTS: Readonly<Record<string, (redis: RedisClient, client: Client) => 
 
 test("M03 M04: the workers' state machines survive costly requests", (context) =>
   withCluster(
-    { workers: 2, workerNodeFlags: ['--max-old-space-size=150'], workerFlags: ['--election-timeout-millis', '3000'] },
+    {
+      scribes: 1,
+      workers: 2,
+      workerNodeFlags: ['--max-old-space-size=150'],
+      workerFlags: ['--election-timeout-millis', '3000'],
+    },
     async (cluster) => {
       const redis = await RedisClient.connect((await cluster.leader()).redis);
       await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });

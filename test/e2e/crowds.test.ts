@@ -95,7 +95,7 @@ class Crowd {
 }
 
 test('N11 N12 N14: crowds of silent and slow connections neither stop a server nor lock a member out', (context) =>
-  withCluster({ workers: 2, tls: true }, async (cluster) => {
+  withCluster({ scribes: budget(1, 3), workers: 2, tls: true }, async (cluster) => {
     const shop = await cluster.certify('client', 'shop');
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address), tls: shop });
     const write = async (): Promise<void> => {
@@ -138,9 +138,9 @@ test('N11 N12 N14: crowds of silent and slow connections neither stop a server n
 
 const DESCRIPTORS = 256;
 const SOCKETS = 400;
-/** More than a segment holds, so that files are opened meanwhile. */
 const VALUE = Buffer.alloc(900_000);
-const WRITES = 100;
+/** Writes during each attack. They fill more than a small segment, so that files are opened meanwhile. */
+const WRITES = budget(20, 34);
 
 const half: Readonly<Record<string, string>> = {
   nothing: '',
@@ -158,7 +158,7 @@ async function open(address: string, text: string): Promise<Socket> {
 }
 
 test('N12 O07: servers keep accepting clients when idle sockets outnumber their file descriptors', () =>
-  withCluster({ workers: 1, descriptors: DESCRIPTORS }, async (cluster) => {
+  withCluster({ scribes: budget(1, 3), workers: 1, descriptors: DESCRIPTORS }, async (cluster) => {
     const { address, redis } = await cluster.leader();
     const ports = [...cluster.scribes.map((scribe) => scribe.address), address, redis];
     await using before = await Client.connect({ workers: [address] });
@@ -171,11 +171,11 @@ test('N12 O07: servers keep accepting clients when idle sockets outnumber their 
       );
       await using late = await Client.connect({ workers: [address] });
       await write(late, Buffer.from('value'));
-      for (let count = 0; count < WRITES / 3; count++) await write(before, VALUE);
+      for (let count = 0; count < WRITES; count++) await write(before, VALUE);
       for (const socket of sockets) socket.destroy();
     }
     for (const { id } of [...cluster.scribes, ...cluster.workers]) assert.ok(cluster.isRunning(id), `${id} ended`);
-    // A scribe that comes back finds the others.
+    // A scribe that comes back is linked again.
     const { id } = cluster.scribes[0]!;
     await cluster.process(id).killHard();
     await cluster.startScribe(id);

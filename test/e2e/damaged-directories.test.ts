@@ -7,16 +7,19 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import type { InspectReport } from '../../src/storage/journal-tools.ts';
 import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { succeed } from '../cli/program.ts';
 import { startCluster } from '../harness/cluster.ts';
 import { formatCluster } from '../harness/formatted.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { alter, type Inspection, inspect } from './inspection.ts';
+import { budget } from '../harness/tier.ts';
+import { alter, inspect } from './inspection.ts';
 import { assertRefused, snapshot } from './refusals.ts';
 
-const WRITES = 100;
+const WRITES = budget(25, 100);
 const SECTOR_BYTES = 512;
 /** A value of this size makes a block of more than one sector. */
 const LONG_VALUE_BYTES = 6_000;
@@ -46,7 +49,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
   /** Kills scribe `id`, damages its directory, calls `use`, and restarts the scribe on an undamaged copy. */
   const withDamaged = async (
     id: string,
-    damage: (found: Inspection) => void,
+    damage: (found: InspectReport) => void,
     use: () => Promise<void>,
   ): Promise<void> => {
     await cluster.process(id).killHard();
@@ -95,8 +98,8 @@ describe('a scribe whose directory is wrong or damaged', () => {
         const other = join(cluster.directory, 'other');
         await formatCluster(other, { a: address });
         cpSync(join(other, 'a'), directoryOf('a'), { recursive: true });
-        foreign = (await inspect(directoryOf('a'))).identity.clusterId;
-        const own = (await inspect(`${directoryOf('a')}.kept`)).identity.clusterId;
+        foreign = (await inspect(directoryOf('a'))).identity!.clusterId;
+        const own = (await inspect(`${directoryOf('a')}.kept`)).identity!.clusterId;
         const reason = new RegExp(`belongs to cluster ${foreign}, not to cluster ${own}`);
         await assertRefused(['scribe', '--dir', directoryOf('a')], { exit: 3, code: 'WRONG_IDENTITY', reason });
         await write(WRITES);
@@ -107,7 +110,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
 
   test('refuses a flipped bit in the middle of its log, names the position, and changes no file (S08, S09)', async () => {
     let position: { readonly file: string; readonly offset: number } | undefined;
-    const flip = ({ segments, blocks }: Inspection): void => {
+    const flip = ({ segments, blocks }: InspectReport): void => {
       // Choose a block with entries. Under load, there are also blocks that only seal earlier ones.
       const holding = blocks.filter(({ contentBytes }) => contentBytes > 100);
       const block = holding[holding.length >> 1]!;
@@ -141,7 +144,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
     const file = join(directoryOf('c'), segments.find(({ number }) => number === block.segment)!.name);
     const from = block.offset + SECTOR_BYTES;
     alter(file, from, last.offset + last.blockBytes - from, (bytes) => bytes.fill(0));
-    const { report } = await inspect(directoryOf('c'));
+    const { report } = JSON.parse(await succeed('inspect', '--json', '--dir', directoryOf('c')));
     assert.equal(report.tail, 'torn');
     assert.ok(report.tornBytes > 0);
 

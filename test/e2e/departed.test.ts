@@ -17,7 +17,7 @@ import { NEEDS_REDIS, roles, withEngine } from './engine/servers.ts';
 
 /** Long enough to count as a stall, and too short for an election. */
 const FROZEN_MILLIS = 800;
-const OPTIONS = { workers: 2, workerFlags: ['--election-timeout-millis', '2000'] };
+const OPTIONS = { scribes: 1, workers: 2, workerFlags: ['--election-timeout-millis', '2000'] };
 
 async function send(address: string, requests: string): Promise<Socket> {
   const socket = connect(splitAddress(address)).on('error', () => {});
@@ -71,17 +71,15 @@ async function cases(context: TestContext, cluster: Cluster): Promise<void> {
   }
   await context.test('a new leader drops the requests of clients that left during the election', async () => {
     const { leader, learner } = await roles(cluster);
-    const signal = (name: NodeJS.Signals): void => {
-      for (const { id } of cluster.scribes.slice(1)) cluster.process(id).kill(name);
-    };
+    const scribe = cluster.process('a');
     const begin = async (): Promise<void> => {
-      signal('SIGSTOP');
+      scribe.kill('SIGSTOP');
       await cluster.process(leader.id).killHard();
       await until('no leader', async () =>
         (await cluster.workerStatus(learner.id))?.leader === null ? true : undefined,
       );
     };
-    await onlyWhoStays(learner.redis, 'waited', begin, () => signal('SIGCONT'));
+    await onlyWhoStays(learner.redis, 'waited', begin, () => scribe.kill('SIGCONT'));
   });
 }
 

@@ -9,7 +9,7 @@ import type { WorkerNode } from '../../src/node/worker/node.ts';
 import { exportSnapshot } from '../../src/ops/operator/archive/export.ts';
 import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { budget } from '../harness/tier.ts';
+import { budget, Throttle } from '../harness/tier.ts';
 import { buy, deployed, LONG, release, SAVING, startCluster, text } from '../node/worker/releases.ts';
 
 const DEPLOYS = budget(2, 30);
@@ -27,16 +27,19 @@ test('rolling deploys under load fail no call, and a replay of the log gives the
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
   const answers: { index: number; owed: number }[] = [];
   let isOver = false;
+  const throttle = new Throttle();
   const callers = Promise.all(
     Array.from({ length: CALLERS }, async () => {
       while (!isOver) {
         const { index, result } = await client.propose(NOTHING, LONG);
         answers.push({ index, owed: Number(text(result)) });
+        await throttle.next();
       }
     }),
   );
   callers.catch(() => {}); // awaited below
-  const moreAnswers = (from = answers.length) => until('answers', () => answers.length > from + CALLERS || undefined);
+  const moreAnswers = (from = answers.length) =>
+    throttle.fullDuring(until('answers', () => answers.length > from + CALLERS || undefined));
   try {
     for (let deploy = 1; deploy <= DEPLOYS; deploy++) {
       for (const number of [0, 1]) {
@@ -44,7 +47,7 @@ test('rolling deploys under load fail no call, and a replay of the log gives the
         workers[number] = await cluster.start(number, releases[deploy % 2]!);
         await workers[number].read(NOTHING, LONG);
       }
-      await Promise.all(workers.map(deployed));
+      await throttle.fullDuring(Promise.all(workers.map(deployed)));
     }
     await moreAnswers();
   } finally {

@@ -1,28 +1,10 @@
-/** Helpers that locate blocks in a scribe's directory with `scriptorium inspect`, and damage them. */
-import assert from 'node:assert/strict';
 import { closeSync, openSync, readSync, writeSync } from 'node:fs';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { type InspectReport, inspectDirectory } from '../../src/storage/journal-tools.ts';
 
-interface Block {
-  readonly segment: number;
-  readonly offset: number;
-  readonly contentBytes: number;
-  readonly blockBytes: number;
-}
+const MAX_BLOCKS = 100_000;
 
-export interface Inspection {
-  readonly identity: { readonly clusterId: string };
-  readonly segments: readonly { readonly name: string; readonly number: number }[];
-  readonly blocks: readonly Block[];
-  readonly report: { readonly tail: string; readonly tornBytes: number };
-}
-
-/** Inspects a directory. No scribe may have it open. */
-export async function inspect(directory: string): Promise<Inspection> {
-  const { stdout, stderr } = await scriptorium('inspect', '--json', '--blocks', '100000', '--dir', directory);
-  assert.notEqual(stdout, '', stderr);
-  return JSON.parse(stdout);
-}
+/** Inspects a directory, and lists all its blocks. No scribe may have it open. */
+export const inspect = (directory: string): Promise<InspectReport> => inspectDirectory(directory, MAX_BLOCKS);
 
 /** Changes `length` bytes at `offset` of a file with `change`. */
 export function alter(path: string, offset: number, length: number, change: (bytes: Buffer) => void): void {

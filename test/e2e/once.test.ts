@@ -12,16 +12,17 @@ import { type CommittedCommand, committedCommands } from '../../src/ops/operator
 import { takeSnapshot } from '../../src/ops/operator/control/snapshots.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { budget, Throttle } from '../harness/tier.ts';
 
 const CALLERS = 32;
-const INTERRUPTIONS = 60;
-const KILLS = 3;
+const INTERRUPTIONS = budget(20, 60);
+const KILLS = budget(2, 3);
 const deadlineMillis = 60_000;
 const words = (...all: readonly string[]): Uint8Array[] => all.map((word) => Buffer.from(word));
 const INCREMENT = encodeCommand(words('incr', 'n'));
 
 test('C01: a counter counts each call once while connections break and leaders are killed', (context) =>
-  withCluster({ workers: 3, relayed: true }, async (cluster) => {
+  withCluster({ workers: budget(2, 3), relayed: true }, async (cluster) => {
     await cluster.leader();
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const answers: string[] = [];
@@ -38,22 +39,24 @@ test('C01: a counter counts each call once while connections break and leaders a
     const follower = increments(true, following.signal, followed);
     const indexes = new Set<number>();
     let stopped = false;
+    const throttle = new Throttle();
     const callers = Array.from({ length: CALLERS }, async () => {
       while (!stopped) {
         const { index, result } = await client.propose(INCREMENT, { deadlineMillis });
         answers.push(Buffer.from(result).toString());
         indexes.add(index);
+        await throttle.next();
       }
     });
     const all = Promise.all(callers);
     const answered = (count: number): Promise<true> =>
-      until(`${count} answers`, () => (answers.length >= count ? true : undefined));
+      throttle.fullDuring(until(`${count} answers`, () => answers.length >= count || undefined));
     for (let kill = 0; kill < KILLS; kill++) {
       for (let interruption = 0; interruption < INTERRUPTIONS / KILLS; interruption++) {
         await answered(answers.length + CALLERS);
         cluster.interrupt();
       }
-      const { id } = await cluster.leader();
+      const { id } = await throttle.fullDuring(cluster.leader());
       await cluster.process(id).killHard();
       await answered(answers.length + CALLERS);
       await cluster.startWorker(id);

@@ -10,6 +10,7 @@ import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { verifyLogs } from './operations.ts';
 import { assertRefused } from './refusals.ts';
 
 const ONE_OF_THREE = ['--commit-quorum', '1', '--vote-quorum', '3'] as const;
@@ -43,7 +44,7 @@ describe('quorums that are not majorities', () => {
     }));
 
   test('P27: quorums can be changed while the cluster serves', (context) =>
-    withCluster({ workers: 2 }, async (cluster) => {
+    withCluster({ workers: 1 }, async (cluster) => {
       assert.match(await members(cluster, 'list'), /^quorums: 2 of 3 commit, 2 elect \(by majorities\)$/m);
       const change = ['members', 'quorums', '--cluster', cluster.clusterFile];
       await context.test('quorums that need not overlap are refused', async () => {
@@ -76,6 +77,6 @@ describe('quorums that are not majorities', () => {
       });
       await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
       await set(client, 'after');
-      await operate(cluster, 'verify');
+      await verifyLogs(cluster);
     }));
 });

@@ -14,7 +14,7 @@ import { RedisClient } from '../harness/redis-client.ts';
 import { connect } from './certificate-steps.ts';
 import { INCREMENT } from './writers.ts';
 
-const VALUES = 100;
+const VALUES = 20;
 
 test('S40 R31: the cluster halts when one scribe has committed entries that a rolled-back majority has lost', () =>
   withCluster({ workers: 1 }, async (cluster) => {

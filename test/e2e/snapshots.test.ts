@@ -14,8 +14,9 @@ import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { budget, Throttle } from '../harness/tier.ts';
 
-const CALLERS = 16;
+const CALLERS = budget(4, 16);
 const deadlineMillis = 60_000;
 const words = (...all: readonly (string | Buffer)[]): Uint8Array[] => all.map((word) => Buffer.from(word));
 const INCREMENT = encodeCommand(words('incr', 'n'));
@@ -29,6 +30,7 @@ test('R24 R25 P37 S49: lagging, new and restarted servers start from a snapshot 
       await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
       const answers: string[] = [];
       let stopped = false;
+      const throttle = new Throttle();
       const callers = Array.from({ length: CALLERS }, async () => {
         while (!stopped) {
           const [{ result }] = await Promise.all([
@@ -36,6 +38,7 @@ test('R24 R25 P37 S49: lagging, new and restarted servers start from a snapshot 
             client.propose(FILL, { deadlineMillis }),
           ]);
           answers.push(Buffer.from(result).toString());
+          await throttle.next();
         }
       });
       const all = Promise.all(callers);
@@ -43,10 +46,12 @@ test('R24 R25 P37 S49: lagging, new and restarted servers start from a snapshot 
         scribeStatus(cluster.scribes.find((place) => place.id === id)?.address ?? '');
       /** Resolves with the index of a snapshot on this scribe that covers more than `index`. */
       const covered = (id: string, index: number): Promise<number> =>
-        until(`a snapshot on ${id} beyond ${index}`, async () => {
-          const snapshot = (await status(id))?.snapshot ?? null;
-          return snapshot !== null && snapshot.index > index ? snapshot.index : undefined;
-        });
+        throttle.fullDuring(
+          until(`a snapshot on ${id} beyond ${index}`, async () => {
+            const snapshot = (await status(id))?.snapshot ?? null;
+            return snapshot !== null && snapshot.index > index ? snapshot.index : undefined;
+          }),
+        );
 
       const away = (await status('c'))?.tail.index ?? 0;
       await cluster.process('c').killHard();

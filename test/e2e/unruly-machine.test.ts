@@ -7,8 +7,9 @@ import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { operate, succeed } from '../cli/program.ts';
+import { succeed } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
+import { verifyLogs } from './operations.ts';
 import { assertRefused, whereAllStopped } from './refusals.ts';
 
 const machine = join(import.meta.dirname, 'unruly-machine.js');
@@ -32,7 +33,7 @@ async function failureOf(call: Promise<unknown>): Promise<ScriptoriumError> {
 
 describe('a state machine', () => {
   test('that throws fails only that call, and all workers continue with the same state (M01, R33)', () =>
-    withCluster({ workers: 2, machine }, async (cluster) => {
+    withCluster({ scribes: 1, workers: 2, machine }, async (cluster) => {
       await using client = await connect(cluster);
       assert.equal(await propose(client, 'one'), '1');
       const error = await failureOf(client.propose(Buffer.from('throw')));
@@ -72,7 +73,7 @@ describe('a state machine', () => {
       for (const { id } of cluster.workers) await cluster.process(id).killHard();
       await cluster.startWorker('w1'); // its replay reaches the poison entry before the order to skip it
       assert.equal(await read(client), 'one,two');
-      await operate(cluster, 'verify');
+      await verifyLogs(cluster);
     }));
 
   test('whose module is missing or exports no factory is refused before the worker starts', async () => {

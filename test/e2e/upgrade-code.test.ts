@@ -25,11 +25,11 @@ import { bytesOf, seen } from '../apps/typed/runtime/running.ts';
 import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
-import { Throttle } from '../harness/tier.ts';
+import { budget, Throttle } from '../harness/tier.ts';
 import { LONG, startCluster, text } from '../node/worker/releases.ts';
 import { assertRefused, whereAllStopped } from './refusals.ts';
 
-const CALLERS = 16;
+const CALLERS = budget(4, 16);
 const deadlineMillis = 60_000;
 const modules = join(import.meta.dirname, 'tally');
 
@@ -112,7 +112,7 @@ test('M07 M08: a code upgrade under load takes effect at one entry on all worker
 });
 
 test('M06 M07: a code upgrade that fails on all workers can be skipped, and the old code continues', () =>
-  withCluster({ workers: 2, machine: join(modules, 'tally-1.js') }, async (cluster) => {
+  withCluster({ scribes: 1, workers: 2, machine: join(modules, 'tally-1.js') }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const count = async (): Promise<string> =>
       Buffer.from((await client.propose(new Uint8Array(0), { deadlineMillis })).result).toString();
@@ -161,11 +161,15 @@ test('a migration under load runs at one entry, after a migration that throws wa
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
   let sold = 0;
   let isOver = false;
+  const throttle = new Throttle();
   const selling = (async () => {
-    while (!isOver) assert.equal(await sell(client), ++sold);
+    while (!isOver) {
+      assert.equal(await sell(client), ++sold);
+      await throttle.next();
+    }
   })();
   selling.catch(() => {}); // awaited below
-  const moreSales = (from = sold) => until('sales', () => sold > from + 5 || undefined);
+  const moreSales = (from = sold) => throttle.fullDuring(until('sales', () => sold > from + 5 || undefined));
   try {
     await moreSales();
     workers = await roll(release('(old) => old.missing.field'));
@@ -176,7 +180,7 @@ test('a migration under load runs at one entry, after a migration that throws wa
     assert.match(refusal, /the migration to version 2 has failed: .*\(till\.mjs:4\)/);
     await moreSales();
     workers = await roll(release('(old) => ({ sales2: old.sales1 })'));
-    for (const worker of workers) await deployed(worker);
+    await throttle.fullDuring(Promise.all(workers.map(deployed)));
     await moreSales();
   } finally {
     isOver = true;

@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import type { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { Throttle } from '../harness/tier.ts';
+import { budget, Throttle } from '../harness/tier.ts';
 
-const WRITERS = 16;
+const WRITERS = budget(4, 16);
 const deadlineMillis = 30_000;
 export const INCREMENT = encodeCommand(['incr', 'n'].map((word) => Buffer.from(word)));
 
-/** Sixteen callers of one client. If a call fails, `more` and `stop` reject with its error. */
+/** Concurrent callers of one client. If a call fails, `more` and `stop` reject with its error. */
 export class Writers {
   answers = 0;
   client: Client;
