@@ -1,6 +1,6 @@
 /**
- * Replaces all hosts of a cluster twice over, while a program writes. The hosts are network namespaces. The operator
- * runs no command but `scriptorium node`, stops nodes, and reads their readiness probes, as docs/operating/rollouts.md
+ * Replaces all hosts of a cluster while a program writes. The hosts are network namespaces. The operator runs no
+ * command but `scriptorium node`, stops nodes, and reads their readiness probes, as docs/operating/rollouts.md
  * describes. The nodes find their peers through one DNS name, or get a list that is changed by restarting them.
  */
 import assert from 'node:assert/strict';
@@ -24,8 +24,18 @@ import { GROUP_NAME, type HostNumber, Network } from './network.ts';
 
 const ADMIN_PORT = 7190;
 const WRITERS = 2;
-const WRITER_PAUSE_MILLIS = 50;
+const WRITER_PAUSE_MILLIS = budget(200, 50);
 const LONG_MILLIS = 120_000;
+
+/** The ways to replace a host: whether the old host ends before the new host starts, and how the old host ends. */
+const WAYS = [
+  { isOldFirst: true, how: 'vanishes' },
+  { isOldFirst: false, how: 'stops' },
+  { isOldFirst: true, how: 'stops' },
+  { isOldFirst: false, how: 'vanishes' },
+] as const;
+/** From the fourth replacement on, the old host is itself a replacement. A soak replaces all hosts twice over. */
+const REPLACEMENTS = budget(WAYS.length, 6);
 
 type Listing = 'one DNS name' | 'lists of addresses';
 
@@ -35,7 +45,7 @@ const addressOf = (host: HostNumber): string => `10.0.0.${host}:7101`;
 const whyNotReady = (host: HostNumber): Promise<string | null> =>
   new Promise((resolve) => {
     const url = `https://10.0.0.${host}:${ADMIN_PORT}/readyz`;
-    get(url, { rejectUnauthorized: false, agent: false }, (response) =>
+    get(url, { rejectUnauthorized: false }, (response) =>
       resolve(text(response).then((body) => (response.statusCode === 200 ? null : body), String)),
     ).on('error', (error) => resolve(error.message));
   });
@@ -66,6 +76,7 @@ class Operator {
     const args = [
       ...['node', '--dir', join(this.#disks, String(host)), '--machine', 'scriptorium/logs', '--allow-buffered'],
       ...[...listed, '--secret-file', this.secretFile, '--admin', `0.0.0.0:${ADMIN_PORT}`],
+      ...budget(['--segment-mebibytes', '16'], []),
     ];
     const logFile = join(this.#disks, `${host}.log`);
     this.#nodes.set(host, await ServerProcess.start(args, { within: this.#network.on(host), logFile }));
@@ -128,22 +139,23 @@ function startWriters(client: Client) {
   return { acknowledged, stop };
 }
 
-async function replaceAllTwice(operator: Operator): Promise<void> {
+async function replaceAll(operator: Operator): Promise<void> {
   let hosts = [1, 2, 3];
   await Promise.all(hosts.map((host) => operator.start(host, hosts)));
   await operator.untilReady(hosts);
   await using client = await Client.connect({ workers: hosts.map(addressOf), secret: operator.secret });
   const { acknowledged, stop } = startWriters(client);
-  for (const fresh of [4, 5, 6, 7, 8, 9]) {
+  for (let round = 0; round < REPLACEMENTS; round++) {
     const [old, ...staying] = hosts as [HostNumber, ...HostNumber[]];
-    const isOldFirst = fresh % 2 === 0;
+    const fresh = hosts.at(-1)! + 1;
+    const { isOldFirst, how } = WAYS[round % WAYS.length]!;
     const before = acknowledged.size;
     hosts = [...staying, fresh];
-    if (isOldFirst) await operator.destroy(old, fresh === 6 ? 'stops' : 'vanishes');
+    if (isOldFirst) await operator.destroy(old, how);
     await operator.start(fresh, hosts);
     await operator.relist(staying, hosts);
     await operator.untilReady(hosts);
-    if (!isOldFirst) await operator.destroy(old, fresh === 7 ? 'vanishes' : 'stops');
+    if (!isOldFirst) await operator.destroy(old, how);
     await until('more writes', () => acknowledged.size > before || undefined, LONG_MILLIS);
   }
   await stop();
@@ -165,7 +177,7 @@ const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root'
 if (!skip) await isolate(import.meta.filename);
 
 for (const listing of budget<readonly Listing[]>(['one DNS name'], ['one DNS name', 'lists of addresses']))
-  test(`with ${listing}, all hosts are replaced twice over under load, and no acknowledged write is lost`, {
+  test(`with ${listing}, all hosts are replaced under load, and no acknowledged write is lost`, {
     skip,
   }, async () => {
     const scratch = scratchDirectory();
@@ -173,7 +185,7 @@ for (const listing of budget<readonly Listing[]>(['one DNS name'], ['one DNS nam
     sh('ip addr add 10.0.0.100/24 dev switch'); // this process is the operator and the program
     const operator = new Operator(network, scratch.path, listing);
     try {
-      await replaceAllTwice(operator);
+      await replaceAll(operator);
     } catch (error) {
       console.log(operator.output());
       throw error;
