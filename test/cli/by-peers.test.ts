@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
 import { Client, startWorker } from '../../src/index.ts';
@@ -17,9 +18,12 @@ import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { startCluster } from '../harness/cluster.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { runHere, succeedHere } from './in-process.ts';
 import { succeed } from './program.ts';
 
 const LONG = { deadlineMillis: 120_000 };
+/** Each poll costs a TLS handshake with every server. */
+const POLL_PAUSE_MILLIS = 500;
 const SMALL = ['--segment-mebibytes', '16'];
 const INCREMENT = encodeCommand([Buffer.from('incr'), Buffer.from('n')]);
 
@@ -38,12 +42,21 @@ async function increment(options: Parameters<typeof Client.connect>[0]): Promise
   return Number(/\d+/.exec(Buffer.from(result).toString())?.[0]);
 }
 
+/** Pauses, and then returns what a command prints. Returns no text if the command fails, as it may without a leader. */
+async function poll(...args: readonly string[]): Promise<string> {
+  await pause(POLL_PAUSE_MILLIS);
+  return await runHere(...args).then(
+    ({ stdout }) => stdout,
+    () => '',
+  );
+}
+
 /** Waits until the cluster has `count` sound members and no change is under way. Returns their ids. */
 const untilMembers = (flags: readonly string[], count: number): Promise<string[]> =>
   until(
     `${count} members`,
     async () => {
-      const { stdout } = await scriptorium('members', 'list', '--json', ...flags);
+      const stdout = await poll('members', 'list', '--json', ...flags);
       const { members = [], changing = true } = JSON.parse(stdout || '{}');
       const rows = members as { readonly scribeId: string; readonly state: string }[];
       const isDone = !changing && rows.length === count && rows.every(({ state }) => state === 'ok');
@@ -84,10 +97,19 @@ test('a node with a secret', async (context) => {
 
   await context.test('is restored on one host, and a second node with a blank directory joins it', async () => {
     const backup = join(folder, 'backup');
-    await succeed('snapshot', 'take', ...named);
-    await succeed('snapshot', 'export', ...named, '--out', backup);
+    await succeedHere('snapshot', 'take', ...named);
+    await succeedHere('snapshot', 'export', ...named, '--out', backup);
     await node.killHard();
-    await succeed('init', '--from', backup, '--dir', join(folder, 'restored'), '--scribe', `a=${address}`, ...SMALL);
+    await succeedHere(
+      'init',
+      '--from',
+      backup,
+      '--dir',
+      join(folder, 'restored'),
+      '--scribe',
+      `a=${address}`,
+      ...SMALL,
+    );
     const peers = ['--peers', `${address},${third}`, '--secret-file', secretFile];
     const start = (name: string, at: string) =>
       serve(
@@ -137,9 +159,9 @@ test('scribes with certificates from `certificate` form a cluster, and a spare w
   const home = temporaryDirectory();
   const [spare, worker, ...scribes] = (await addressesFor(5)) as [string, string, ...string[]];
   const ids = ['a', 'b', 'c'];
-  await succeed('certificate', 'init', '--dir', home);
-  for (const id of [...ids, 'd']) await succeed('certificate', 'scribe', id, '--dir', home);
-  await succeed('certificate', 'worker', 'w', '--dir', home);
+  await succeedHere('certificate', 'init', '--dir', home);
+  for (const id of [...ids, 'd']) await succeedHere('certificate', 'scribe', id, '--dir', home);
+  await succeedHere('certificate', 'worker', 'w', '--dir', home);
   const peers = ['--peers', scribes.join()];
   const named = [...peers, '--tls', join(home, 'tls')];
   const start = (id: string, address: string, ...more: string[]) =>
@@ -151,11 +173,7 @@ test('scribes with certificates from `certificate` form a cluster, and a spare w
     serve(context, 'worker', '--listen', worker, '--tls', join(home, 'w', 'tls'), ...peers, ...spares),
   ]);
   const shows = (text: RegExp) =>
-    until(
-      `${text}`,
-      async () => text.test((await scriptorium('status', ...named)).stdout) || undefined,
-      LONG.deadlineMillis,
-    );
+    until(`${text}`, async () => text.test(await poll('status', ...named)) || undefined, LONG.deadlineMillis);
   await shows(/spare d at \S+: ready/);
   assert.deepEqual(await untilMembers(named, 3), ids);
   await c!.killHard();
