@@ -57,10 +57,11 @@ function docstringExamples(ofTyped: boolean): string {
   return examples.join('\n');
 }
 
-test('the examples in docstrings compile', { timeout: 120_000 }, () =>
-  compile(temporaryDirectory(), 7100, {
+test('the examples in docstrings compile', { timeout: 120_000 }, async () => {
+  const programs = {
     seats: readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
     examples: GIVEN + docstringExamples(false),
     'typed-examples': GIVEN_TYPED + docstringExamples(true),
-  }),
-);
+  };
+  await compile(temporaryDirectory(), 7100, programs, { skipLibCheck: false });
+});

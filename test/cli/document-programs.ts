@@ -126,16 +126,20 @@ export async function walkThrough(
   );
 }
 
-/** Saves each program as `NAME.ts` in `folder`, with its ports moved to `basePort` and above, and compiles them. */
+/**
+ * Saves each program as `NAME.ts` in `folder`, with its ports moved to `basePort` and above, and compiles them. The
+ * package's declaration files are the same for all programs, so only api-pages.test.ts checks those files too.
+ */
 export async function compile(
   folder: string,
   basePort: number,
   programs: Readonly<Record<string, string>>,
+  { skipLibCheck = true } = {},
 ): Promise<void> {
   linkPackage(folder);
   linkDependencies(folder, ['@types/node', 'zod']);
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
-  const compilerOptions = { target: 'es2023', module: 'nodenext', strict: true, types: ['node'] };
+  const compilerOptions = { target: 'es2023', module: 'nodenext', strict: true, types: ['node'], skipLibCheck };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
   for (const [name, text] of Object.entries(programs)) {
     writeFileSync(join(folder, `${name}.ts`), movePorts(text, basePort));

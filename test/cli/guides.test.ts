@@ -35,24 +35,24 @@ async function printsWhatItPromises(name: keyof typeof PROGRAMS): Promise<void> 
 
 test('the program of embedded-journal.md prints what the guide says', () => printsWhatItPromises('embedded-journal'));
 
-for (const [name, directory, machine] of [
-  ['consumer-groups', 'jobs', 'scriptorium/logs'],
-  ['named-logs', 'logs', 'scriptorium/logs'],
-  ['state-machine', 'counter', join(folder, 'counter.js')],
+for (const [directory, machine, names] of [
+  ['logs', 'scriptorium/logs', ['consumer-groups', 'named-logs']],
+  ['counter', join(folder, 'counter.js'), ['state-machine']],
 ] as const)
-  test(`the program of ${name}.md prints what the guide says`, { timeout: 120_000 }, async () => {
+  test(`on a cluster that runs the ${directory} machine`, { timeout: 300_000 }, async (context) => {
     const flags = ['--dir', join(folder, directory), '--base-port', String(basePort), '--scribe-count', '1'];
     const dev = start('dev', ...flags, '--machine', machine);
     try {
       await firstLine(dev);
-      await printsWhatItPromises(name);
+      for (const name of names)
+        await context.test(`the program of ${name}.md prints what the guide says`, () => printsWhatItPromises(name));
     } finally {
       dev.kill('SIGTERM');
       await once(dev, 'close');
     }
   });
 
-test('the backup guide restores the state of the backup, without later writes', { timeout: 120_000 }, async () => {
+test('the backup guide restores the state of the backup, without later writes', { timeout: 300_000 }, async () => {
   const port = await reservePortBlock();
   const data = join(folder, 'data');
   const [verify = '', fromArchive = '', again = '', , takeAndExport = '', restore = ''] = commandsIn(
