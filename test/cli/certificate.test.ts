@@ -1,5 +1,5 @@
 /**
- * Runs `scriptorium certificate` as processes. The tests share one cluster directory, in order.
+ * Runs the subcommands of `scriptorium certificate`. The tests share one cluster directory, in order.
  * test/ops/operator/certificates.test.ts checks the files in more detail.
  */
 import assert from 'node:assert/strict';
@@ -7,13 +7,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { succeed } from './program.ts';
+import { succeedHere } from './in-process.ts';
 
 describe('certificates', () => {
   const folder = temporaryDirectory();
   const cluster = join(folder, 'cluster');
   const certificate = (...args: readonly string[]): Promise<string> =>
-    succeed('certificate', ...args, '--dir', cluster);
+    succeedHere('certificate', ...args, '--dir', cluster);
 
   test("init makes an authority and the operator's certificate, without a cluster", async () => {
     await certificate('init');

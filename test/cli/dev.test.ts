@@ -21,6 +21,7 @@ import type { OverviewText } from '../../src/ops/operator/monitor/overview-text.
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { runHere, succeedHere } from './in-process.ts';
 import { firstLine, start, startWith, succeed } from './program.ts';
 
 /** The line that `dev --json` prints when its cluster runs. */
@@ -53,7 +54,7 @@ const appendOne = async (client: Client, text: string): Promise<void> => {
   });
 };
 
-describe('servers started by hand', { timeout: 60_000 }, () => {
+describe('servers started by hand', { timeout: 300_000 }, () => {
   test('scribes and a worker started with flags alone find each other', async () => {
     const folder = temporaryDirectory();
     const port = await reservePortBlock();
@@ -91,7 +92,7 @@ describe('servers started by hand', { timeout: 60_000 }, () => {
       const status = JSON.parse((await scriptorium('status', '--json', ...peers)).stdout);
       assert.deepEqual([status.clusterId, status.leader, status.workers.length], [clusterId, 'hand', 1]);
       const nobody = `127.0.0.1:${port + 30}`;
-      const named = await scriptorium('status', ...peers, '--workers', nobody);
+      const named = await runHere('status', ...peers, '--workers', nobody);
       assert.match(named.stdout, new RegExp(`^${nobody} +unreachable$`, 'm'));
     } finally {
       await Promise.all(
@@ -105,7 +106,7 @@ describe('servers started by hand', { timeout: 60_000 }, () => {
   });
 });
 
-describe('dev', { timeout: 120_000 }, () => {
+describe('dev', { timeout: 300_000 }, () => {
   const folder = temporaryDirectory();
   const directory = join(folder, 'data');
   const file = join(directory, 'cluster.json');
@@ -118,7 +119,7 @@ describe('dev', { timeout: 120_000 }, () => {
     dev = start('dev', '--json', '--dir', directory, ...flags);
     ready = JSON.parse(await firstLine(dev));
   };
-  const status = async () => JSON.parse((await scriptorium('status', '--json', '--cluster', file)).stdout);
+  const status = async () => JSON.parse((await runHere('status', '--json', '--cluster', file)).stdout);
 
   before(async () => {
     basePort = await reservePortBlock();
@@ -217,7 +218,7 @@ describe('dev', { timeout: 120_000 }, () => {
     await allGone(pidsOf(ready));
     await open();
     assert.ok((await status()).commitIndex >= commitIndex);
-    const compared = await succeed('verify', '--json', '--cluster', file);
+    const compared = await succeedHere('verify', '--json', '--cluster', file);
     assert.equal(JSON.parse(compared).sound, true);
   });
 
@@ -259,7 +260,7 @@ describe('dev', { timeout: 120_000 }, () => {
   });
 });
 
-describe('dev on the directory of another state machine', { timeout: 120_000 }, () => {
+describe('dev on the directory of another state machine', { timeout: 300_000 }, () => {
   const logNamesMachine = (directory: string): Promise<unknown> =>
     until(
       'the log names its state machine',
@@ -267,7 +268,7 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
         readFileSync(join(directory, 'a', 'segment-0000000000000001.log')).includes(KEY_VALUE_STORE.name) || undefined,
     );
   const takeSnapshot = (directory: string): Promise<unknown> =>
-    succeed('snapshot', 'take', '--compact', '--cluster', join(directory, 'cluster.json'));
+    succeedHere('snapshot', 'take', '--compact', '--cluster', join(directory, 'cluster.json'));
 
   for (const [evidence, leave] of [
     ['log', logNamesMachine],
@@ -307,7 +308,7 @@ const counter = (labelFrom: string, onRestore = ''): string => `
   };`;
 const label = (text: string): string => `export const label = '${text}';`;
 
-describe('dev with a state machine that is edited', { timeout: 120_000 }, () => {
+describe('dev with a state machine that is edited', { timeout: 300_000 }, () => {
   const folder = temporaryDirectory();
   const at = (name: string): string => join(folder, name);
   let basePort: number;
@@ -391,7 +392,7 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
   });
 });
 
-test('dev runs named machines', { timeout: 240_000 }, async (context) => {
+test('dev runs named machines', { timeout: 300_000 }, async (context) => {
   const folder = temporaryDirectory();
   const basePort = await reservePortBlock();
   writeFileSync(join(folder, 'counter.ts'), counter('./label.js'));

@@ -14,7 +14,8 @@ describe('a command that receives SIGINT', () => {
     ports.push('--base-port', String(await reservePortBlock()));
   });
 
-  const bench = ['bench', '--dir', folder, '--outstanding', '1,512', '--seconds', '60', '--allow-buffered'];
+  const load = ['--outstanding', '1,512', '--seconds', '60'];
+  const bench = ['bench', '--dir', folder, '--scribe-count', '1', '--allow-buffered', ...load];
 
   test('bench reports what it has measured, and removes its cluster', async () => {
     const { code, stdout } = await interrupted(/^\d+ s {2}1 at a time/, ...bench, ...ports);

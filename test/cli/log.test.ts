@@ -11,6 +11,7 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { startCluster, withCluster } from '../harness/cluster.ts';
+import { runHere } from './in-process.ts';
 import { start } from './program.ts';
 
 let cluster: Cluster;
@@ -43,7 +44,7 @@ test('records pass through pipes in order, without an error when the reader clos
 
 test('status names the largest log', async () => {
   await until('the summary', async () => {
-    const { stdout } = await scriptorium('status', '--cluster', cluster.clusterFile);
+    const { stdout } = await runHere('status', '--cluster', cluster.clusterFile);
     return /^2 named logs, 3\.2 MiB; largest copy \(1\.6 MiB\)/m.test(stdout) || undefined;
   });
 });
@@ -78,7 +79,7 @@ test('log trim refuses an unknown log, an index beyond the end, and unread recor
 
 test('status shows the lag of a group', async () => {
   await until('the summary', async () => {
-    const { stdout } = await scriptorium('status', '--cluster', cluster.clusterFile);
+    const { stdout } = await runHere('status', '--cluster', cluster.clusterFile);
     return /^group sum of numbers: lag 100,000, 1 pending$/m.test(stdout) || undefined;
   });
 });

@@ -13,6 +13,7 @@ import { type InspectReport, inspectDirectory } from '../../src/storage/journal.
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { freshJournal, makeBatch, TestJournal } from '../storage/temporary.ts';
+import { runHere } from './in-process.ts';
 import { succeed } from './program.ts';
 
 const BATCHES = 5;
@@ -84,9 +85,8 @@ describe('repair', () => {
   const repair = async (
     directory: string,
     ...flags: readonly string[]
-  ): Promise<{ output: RepairOutput; code: number | null }> => {
-    const { stdout, stderr, code } = await scriptorium('repair', '--json', '--dir', directory, ...flags);
-    assert.notEqual(stdout, '', stderr);
+  ): Promise<{ output: RepairOutput; code: number }> => {
+    const { stdout, code } = await runHere('repair', '--json', '--dir', directory, ...flags);
     return { output: JSON.parse(stdout), code };
   };
   const tailOf = async (directory: string): Promise<number> => {

@@ -17,7 +17,7 @@ const OTHER = `export default () => {
 };`;
 
 test('M08: replay finds the first entry for which new code gives a different result', () =>
-  Cluster.with({ workers: 1, machine: COUNTER }, async (cluster) => {
+  Cluster.with({ scribes: 1, workers: 1, machine: COUNTER }, async (cluster) => {
     const other = join(temporaryDirectory(), 'other.mjs');
     writeFileSync(other, OTHER);
     const { address } = await cluster.leader();
