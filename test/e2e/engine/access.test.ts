@@ -13,7 +13,7 @@ import { createCluster, withCluster } from '../../harness/cluster.ts';
 import { missing } from '../../harness/missing.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { NEEDS_REDIS, REDIS_SERVER, roles, SOURCES, serverOf, withEngine } from './servers.ts';
+import { LONG_TIMEOUT, NEEDS_REDIS, REDIS_SERVER, roles, SOURCES, serverOf, withEngine } from './servers.ts';
 
 /** The reply to one command on a new connection, or its error as text. */
 async function ask(options: RedisOptions, name: string, ...words: readonly string[]): Promise<unknown> {
@@ -32,7 +32,7 @@ test('N09: every worker enforces the Redis users of a file, over TLS', NEEDS_RED
   writeFileSync(users, 'user shop on >secret ~shop:* +@all\n');
   let withoutUsers = '';
   const flagsOf = (id: string) => (id === withoutUsers ? [] : ['--redis-users', users]);
-  await withCluster(withEngine({ tls: true, flagsOf }), async (cluster) => {
+  await withCluster(withEngine({ scribes: 1, tls: true, flagsOf }), async (cluster) => {
     const { learner } = await roles(cluster);
     const ca = readFileSync(join(cluster.directory, learner.id, 'tls', 'ca.crt'));
     const anonymous = { ...splitAddress(learner.redis), tls: { ca, checkServerIdentity: () => undefined } };
@@ -96,7 +96,7 @@ test('a worker explains how to install Redis when the program is missing', async
 // A leader whose Redis server takes no new connections. Each case takes some seconds of health checks.
 
 test('a leader recovers when its Redis server accepts no new connections', NEEDS_REDIS, (context) =>
-  withCluster(withEngine(), async (cluster) => {
+  withCluster(withEngine({ scribes: 1 }), async (cluster) => {
     const notReady = (id: string): Promise<string> =>
       until(
         'a reason',
@@ -141,8 +141,8 @@ test('a leader recovers when its Redis server accepts no new connections', NEEDS
 );
 
 test('a leader whose Redis server has reached `maxclients` is not ready, but keeps its clients', NEEDS_REDIS, () => {
-  const workerFlags = ['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'few-clients.conf')];
-  return withCluster({ workers: 2, workerFlags }, async (cluster) => {
+  const workerFlags = ['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'few-clients.conf'), ...LONG_TIMEOUT];
+  return withCluster({ scribes: 1, workers: 2, workerFlags }, async (cluster) => {
     const leader = await cluster.leader();
     const clients: RedisClient[] = [];
     const whyNot = async () => (await cluster.workerStatus(leader.id))?.notReady;

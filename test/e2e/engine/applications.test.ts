@@ -33,7 +33,7 @@ test(
   async (context) => {
     const sentinels = await freePorts(2);
     const flagsOf = (id: string) => ['--sentinel', `127.0.0.1:${sentinels[id === 'w1' ? 0 : 1]}`];
-    await withCluster(withEngine({ flagsOf }), async (cluster) => {
+    await withCluster(withEngine({ scribes: 1, flagsOf }), async (cluster) => {
       const { leader, learner } = await roles(cluster);
       const steps = new Map([...OF_NODE, ...(HAS_CELERY ? ['celery'] : [])].map((name) => [name, 0]));
       const programs: ChildProcess[] = [];

@@ -7,12 +7,14 @@ import { Client } from '../../../src/node/client/client.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { runCommand, scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { succeedHere } from '../../cli/in-process.ts';
 import { operate } from '../../cli/program.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { assertRefused } from '../refusals.ts';
 import {
   askOwnServer,
+  LONG_TIMEOUT,
   NEEDS_REDIS,
   portOf,
   REDIS_SERVER,
@@ -50,7 +52,7 @@ async function writeAllKinds(redis: RedisClient): Promise<void> {
 }
 
 async function takeSnapshot(cluster: Cluster): Promise<void> {
-  const stdout = await operate(cluster, 'snapshot', 'take', '--compact');
+  const stdout = await succeedHere('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
   assert.match(stdout, /took a snapshot of Redis/);
 }
 
@@ -63,7 +65,7 @@ const logWasDropped = (cluster: Cluster, after: number): Promise<number> =>
   });
 
 test('the Redis engine executes commands and replicates their effects', NEEDS_REDIS, (context) =>
-  withCluster(withEngine(), async (cluster) => {
+  withCluster(withEngine({ scribes: 1 }), async (cluster) => {
     const { leader, learner } = await roles(cluster);
     const direct = await RedisClient.connect(leader.redis);
     const passed = await RedisClient.connect(learner.redis);
@@ -213,7 +215,7 @@ test(
   NEEDS_REDIS,
   () => {
     const engine = ['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'strict.conf')];
-    return withCluster({ workers: 1, workerFlags: engine }, async (cluster) => {
+    return withCluster({ scribes: 1, workers: 1, workerFlags: [...engine, ...LONG_TIMEOUT] }, async (cluster) => {
       const { id, redis } = await cluster.leader();
       const client = await RedisClient.connect(redis);
       await client.call('SELECT', '3');

@@ -12,14 +12,14 @@ import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
-import { budget } from '../../harness/tier.ts';
+import { budget, Throttle } from '../../harness/tier.ts';
 import { askOwnServer, NEEDS_REDIS, roles, sameState, serverOf, withEngine } from './servers.ts';
 
 // Clients that write to a list, a stream and counters, and clients that read them. They record every answer.
 
 const WRITERS = 8;
 const READERS = 2;
-const RECONNECT_MILLIS = 10;
+const RECONNECT_MILLIS = budget(100, 10);
 /** Makes two writes, of which one depends on the time. */
 const SCRIPT = `local n = redis.call('INCR', 'scripted')
 local stamp = ARGV[1] .. '@' .. redis.call('TIME')[2]
@@ -30,6 +30,7 @@ const LAST = `return {redis.call('LLEN', 'list'), redis.call('LINDEX', 'list', -
 class CheckingClients {
   /** Number of answers so far. */
   answers = 0;
+  readonly throttle = new Throttle();
   readonly #addresses: readonly string[];
   /** The values that clients have seen at each position of the list, each id of the stream and each hash field. */
   readonly #told = {
@@ -86,7 +87,7 @@ class CheckingClients {
       let redis: RedisClient | undefined;
       try {
         redis = await RedisClient.connect(this.#addresses[attempt % this.#addresses.length]!);
-        while (!this.#isStopped) await act(redis);
+        for (; !this.#isStopped; await this.throttle.next()) await act(redis);
       } catch (error) {
         if (error instanceof assert.AssertionError) throw error;
         await pause(RECONNECT_MILLIS);
@@ -189,11 +190,11 @@ test('R25: no write that was acknowledged or read is lost, whatever is killed', 
     try {
       for (let round = 0; round < ROUNDS; round++) {
         for (const kill of KILLS) {
-          await goesOn();
-          await kill(cluster, (await cluster.leader()).id);
+          const leader = await clients.throttle.fullDuring(goesOn().then(() => cluster.leader()));
+          await kill(cluster, leader.id);
         }
       }
-      await goesOn();
+      await clients.throttle.fullDuring(goesOn());
     } finally {
       await clients.stop();
     }

@@ -20,7 +20,7 @@ export const NEEDS_REDIS = { skip: missing(REDIS_SERVER) };
 export const SOURCES = join(ROOT, 'test', 'e2e', 'engine');
 
 /** An election closes the connections of all Redis clients, so a stall of the test machine must not cause one. */
-const LONG_TIMEOUT = ['--election-timeout-millis', '3000'];
+export const LONG_TIMEOUT = ['--election-timeout-millis', '3000'];
 
 /** Three scribes and two workers. Their servers allow `DEBUG`. */
 export const withEngine = ({ workerFlags = LONG_TIMEOUT, ...options }: ClusterOptions = {}): ClusterOptions => ({

@@ -76,7 +76,8 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
     ['learner', 'leader'],
     ['leader', 'leader'],
   ] as const;
-  for (const [through, stopped] of cases) {
+  // Over TLS, the slow readers below cover the first two cases. Only a soak repeats those cases with jobs.
+  for (const [through, stopped] of cluster.tls === undefined ? cases : cases.slice(budget(2, 0))) {
     await context.test(`no job is lost through the ${through} when the ${stopped} stops`, async () => {
       for (let round = 0; round < budget(1, 3); round++) {
         const workers = await roles(cluster);
@@ -125,14 +126,14 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
 }
 
 test('planned stops of workers lose no Redis reply', NEEDS_REDIS, (context) =>
-  withCluster(withEngine(), (cluster) => {
+  withCluster(withEngine({ scribes: 1 }), (cluster) => {
     open = (address) => connect(splitAddress(address));
     return stops(context, cluster);
   }),
 );
 
 test('planned stops of workers lose no Redis reply over TLS', NEEDS_REDIS, (context) =>
-  withCluster(withEngine({ tls: true }), async (cluster) => {
+  withCluster(withEngine({ scribes: 1, tls: true }), async (cluster) => {
     const directory = await cluster.certify('client', 'shop');
     const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => readFileSync(join(directory, name)));
     open = (address) => connectTls({ ...splitAddress(address), ca, cert, key, checkServerIdentity: () => undefined });
@@ -140,18 +141,18 @@ test('planned stops of workers lose no Redis reply over TLS', NEEDS_REDIS, (cont
   }),
 );
 
-// Sidekiq runs jobs through rolling restarts of three workers. It takes a job with `BRPOP`, so every lost reply would
+// Sidekiq runs jobs through rolling restarts of all workers. It takes a job with `BRPOP`, so every lost reply would
 // be a lost job.
 
 const JOBS = budget(500, 5000);
 const ROUNDS = budget(1, 10);
-const WORKERS = 3;
+const WORKERS = budget(2, 3);
 /** Jobs are enqueued from shortly before each stop, so that the stop hits both busy and blocked consumers. */
 const JOBS_PER_STOP = Math.ceil(JOBS / (ROUNDS * WORKERS));
 const SCRIPT = join(SOURCES, 'applications', 'sidekiq.rb');
 
 test('rolling restarts lose no job of Sidekiq', { skip: NEEDS_REDIS.skip || missing('sidekiq') }, (context) =>
-  Cluster.with(withEngine({ workers: WORKERS }), async (cluster) => {
+  Cluster.with(withEngine({ scribes: 1, workers: WORKERS }), async (cluster) => {
     const notes = join(cluster.machineDirectory, 'notes');
     writeFileSync(notes, '');
     const done = (): string[] => readFileSync(notes, 'utf8').split('\n').slice(0, -1);

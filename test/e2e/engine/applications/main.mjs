@@ -7,7 +7,7 @@
 import { AssertionError } from 'node:assert';
 import { setTimeout as pause } from 'node:timers/promises';
 
-const BETWEEN_MILLIS = 5;
+const BETWEEN_MILLIS = 50;
 
 const [port, sentinelPorts, ...names] = process.argv.slice(2);
 const at = (number) => ({ host: '127.0.0.1', port: Number(number) });

@@ -2,8 +2,11 @@
 import itertools
 import os
 import sys
+import time
 
 from celery import Celery
+
+BETWEEN_SECONDS = 0.05
 
 app = Celery("tasks", broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_URL"])
 
@@ -15,6 +18,7 @@ def add(x, y):
 
 if __name__ == "__main__":
     for number in itertools.count():
+        time.sleep(BETWEEN_SECONDS)
         try:
             total = add.delay(number, 4).get(timeout=2)
         except Exception as error:

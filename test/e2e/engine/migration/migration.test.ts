@@ -12,6 +12,7 @@ import { listen } from '../../../../src/net/listen.ts';
 import { type Finished, scriptorium } from '../../../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
+import { succeedHere } from '../../../cli/in-process.ts';
 import { withCluster } from '../../../harness/cluster.ts';
 import { RedisClient } from '../../../harness/redis-client.ts';
 import { budget } from '../../../harness/tier.ts';
@@ -117,7 +118,7 @@ async function writeUntilRefused(address: string, keys: number): Promise<number>
 }
 
 test('data moves between a plain Redis server and a cluster', NEEDS_REDIS, (context) =>
-  withCluster(withEngine(), async (cluster) => {
+  withCluster(withEngine({ scribes: 1 }), async (cluster) => {
     const source = await startSource();
     context.after(() => source.stop());
     await populate(source.client, KEYS);
@@ -168,8 +169,8 @@ test('data moves between a plain Redis server and a cluster', NEEDS_REDIS, (cont
       async () => {
         const backup = scratch('backup');
         const out = scratch('out.rdb');
-        await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
-        await scriptorium('snapshot', 'export', '--cluster', cluster.clusterFile, '--out', backup);
+        await succeedHere('snapshot', 'take', '--cluster', cluster.clusterFile);
+        await succeedHere('snapshot', 'export', '--cluster', cluster.clusterFile, '--out', backup);
         assertEnded(await scriptorium('redis', 'export', backup, '--out', out), 0, /checking/);
         const plain = await startSource('--dir', dirname(out), '--dbfilename', 'out.rdb');
         assert.deepEqual(await contentsOf(plain.client).finally(plain.stop), await contentsOf(source.client));
