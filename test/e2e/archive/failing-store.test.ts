@@ -47,9 +47,9 @@ const archived = (cluster: Cluster, index: number): Promise<true> =>
 
 const WRITERS = 8;
 const COMMANDS = 4;
-const COMMAND_BYTES = 512;
+const COMMAND_BYTES = budget(1024, 512);
 /** Leaves the processors to the servers. */
-const PAUSE_MILLIS = budget(50, 5);
+const PAUSE_MILLIS = budget(200, 5);
 
 interface Acknowledged {
   readonly index: number;
@@ -240,7 +240,7 @@ for (const kind of budget<readonly ('folder' | S3Kind)[]>(['minio'], ['folder', 
     const workerFlags = ['--archive', store.url, ...keyFlags, '--snapshot-log-mib', budget('1', '2')];
     let load!: ChainLoad;
     let reportedIndex = 0;
-    await Cluster.with({ workers: 2, machine, workerFlags }, async (cluster) => {
+    await Cluster.with({ scribes: budget(1, 3), workers: 2, machine, workerFlags }, async (cluster) => {
       await archived(cluster, 1);
       load = new ChainLoad(await connect(cluster));
       reportedIndex = await runAndDestroy(cluster, load, store).finally(() => load.stop());

@@ -114,7 +114,8 @@ const HOSTS: Readonly<Record<string, HostNumber>> = { a: 1, b: 2, c: 3, w1: 11, 
 const SCRIBES = ['a', 'b', 'c'];
 const WORKERS = ['w1', 'w2'];
 const WRITER = join(import.meta.dirname, 'program.js');
-const ANSWERS = 500;
+/** The program needs three seconds for this many answers, so each fault lasts at least that long. */
+const ANSWERS = 100;
 
 /** The part of `status --json` that is looked at. */
 interface Status {

@@ -7,7 +7,7 @@ import { Client } from '../../../src/node/client/client.ts';
 
 const WRITERS = 8;
 /** Leaves the processors to the commands of the guide. */
-const PAUSE_MILLIS = 50;
+const PAUSE_MILLIS = 250;
 const REPORT_MILLIS = 50;
 const deadlineMillis = 60_000;
 const ORDER = Buffer.from('order');
