@@ -1,6 +1,7 @@
 /**
  * Tests named machines on three real nodes with TLS: adding them to a running cluster, wrong options, a deploy and a
- * deletion. Each test continues with the cluster that the test before it has left.
+ * deletion. Two nodes serve the machines. The third has only a scribe, which keeps the quorum during their restarts.
+ * Each test continues with the cluster that the test before it has left.
  */
 import assert from 'node:assert/strict';
 import { symlinkSync, writeFileSync } from 'node:fs';
@@ -18,6 +19,7 @@ import { deleteMachine, listMachines } from '../../../src/ops/operator/control/m
 import { until } from '../../../src/tools/cluster/until.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
+import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 import { TALLY } from './rig.ts';
 
 /** A restart or a deploy starts dozens of threads in this one process, which takes long on a busy host. */
@@ -45,12 +47,14 @@ const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
 const nodes: EmbeddedNode<MachineType, { seats: EmbeddedMachine; news: EmbeddedShard }>[] = [];
 const labels = new Set<unknown>();
 const logger = { ...silentLogger, info: ({ shard }: { shard?: unknown }) => void labels.add(shard) };
-after(() => Promise.all(nodes.map((node) => node.stop())));
+const common = { peers, secret, electionTimeoutMillis: 1500, segmentBytes: SEGMENT_BYTES, logger };
+const optionsAt = (at: number) => ({ ...common, directory: join(root, `data-${at}`), address: peers[at] });
+const scribeOnly = await startNode({ ...optionsAt(2), roles: ['scribe'] });
+after(() => Promise.all([...nodes, scribeOnly].map((node) => node.stop())));
 
 async function restart(at: number, options: object): Promise<(typeof nodes)[number]> {
   await nodes[at]?.stop();
-  const place = { directory: join(root, `data-${at}`), address: peers[at], peers, secret };
-  nodes[at] = (await startNode({ ...place, electionTimeoutMillis: 1500, logger, ...options })) as never;
+  nodes[at] = (await startNode({ ...optionsAt(at), ...options })) as never;
   return nodes[at]!;
 }
 
@@ -69,12 +73,12 @@ const announce = (node: (typeof nodes)[number], text: string) =>
 const keyIn = (position: number): string => [...'abcdefgh'].find((key) => shardOf(key, 2) === position)!;
 
 test('nodes that start together with only named machines create them once, and route each key to its shard', async () => {
-  await Promise.all(peers.map((_, at) => restart(at, { machines: { seats } })));
+  await Promise.all([0, 1].map((at) => restart(at, { machines: { seats } })));
   const early = nodes[0]!.machines.seats.shard(keyIn(1)).commands.step!(undefined, LONG);
-  await Promise.all(nodes.map((node) => node.ready(LONG)));
+  await Promise.all([...nodes, scribeOnly].map((node) => node.ready(LONG)));
   assert.equal(await early, 1);
   for (const node of nodes) await node.machines.seats.shard(keyIn(1)).commands.step!(undefined, LONG);
-  assert.deepEqual(await counts(2), [0, 4]);
+  assert.deepEqual(await counts(1), [0, 3]);
   assert.deepEqual(await names(), ['seats']);
   assert.ok(labels.has('seats/0') && labels.has('seats/1'), 'log lines carry the label of their shard');
   await assert.rejects(tick(0), { code: 'BAD_OPTION', message: /has no `machine`/ });
@@ -86,39 +90,38 @@ test('one restarted node can add `machine` and a further named machine while the
   assert.equal(await tick(0), 1);
   await announce(node, 'goal');
   assert.deepEqual(await names(), ['seats', 'news']);
-  assert.deepEqual(await counts(1), [0, 4]);
+  assert.deepEqual(await counts(1), [0, 3]);
 });
 
 test('a node without `machine` restarts beside a shard 0 that has one, and serves its named machines', async () => {
   const node = await restart(1, { machines: { seats } });
   await node.ready(LONG);
-  assert.deepEqual(await counts(1), [0, 4]);
+  assert.deepEqual(await counts(1), [0, 3]);
   assert.equal((await node.status()).worker?.isIdle, true);
   assert.equal(await tick(0), 2);
   assert.deepEqual(await names(), ['seats', 'news'], 'a machine that the options lack is not deleted');
 });
 
 test('another number of shards is refused with the remedy, and the other machines of the node serve', async () => {
-  const node = await restart(2, { machines: { ...MACHINES, seats: { ...seats, shards: 3 } } });
+  const node = await restart(1, { machines: { ...MACHINES, seats: { ...seats, shards: 3 } } });
   const refusal = { code: 'BAD_OPTION', outcome: 'not-executed', message: /start again with 2/ };
   await assert.rejects(node.ready(LONG), refusal);
-  await assert.rejects(counts(2), refusal);
+  await assert.rejects(counts(1), refusal);
   await announce(node, 'miss');
-  assert.deepEqual(await counts(0), [0, 4]);
+  assert.deepEqual(await counts(0), [0, 3]);
 });
 
 test('new code runs in every shard once all nodes have it, and a changed call waits until then', async () => {
   const machines = { seats: { ...seats, machine: release(10) }, news: NAMED_LOGS };
-  await (await restart(2, { machines })).ready(LONG);
-  const step = (options: object) => nodes[2]!.machines.seats.shards[0]!.commands.step!(undefined, options);
+  await (await restart(1, { machines })).ready(LONG);
+  const step = (options: object) => nodes[1]!.machines.seats.shards[0]!.commands.step!(undefined, options);
   await until('the refusal of the changed call', () =>
     step({ deadlineMillis: 200 }).then(assert.fail as never, ({ code }) => code === 'CODE_DIFFERS' || undefined),
   );
-  await (await restart(1, { machines })).ready(LONG);
   await (await restart(0, { machine: TALLY, machines })).ready(LONG);
   await Promise.all(nodes.map((node) => node.deployed(LONG)));
   assert.equal(await step(LONG), 10);
-  assert.deepEqual(await counts(0), [10, 4]);
+  assert.deepEqual(await counts(0), [10, 3]);
 });
 
 test('a deleted machine stays deleted while the nodes run, and its calls say so', async () => {
