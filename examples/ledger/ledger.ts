@@ -1,6 +1,6 @@
 /** Accounts in cents. A hold sets money aside until it is captured, or gives it back after 15 minutes. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 const HOLD_MILLIS = 15 * 60_000;
 

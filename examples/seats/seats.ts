@@ -1,6 +1,6 @@
 /** The rules of a seat reservation: a hold lasts a minute, and only the user who holds a seat can buy it. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 const HOLD_MILLIS = 60_000;
 

@@ -2,7 +2,7 @@
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify';
 import { isScriptoriumError } from 'scriptorium';
 import { isRefusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 export function replyWithError(error: FastifyError | Error, request: FastifyRequest, reply: FastifyReply) {
   const refuse = (status: number, code: string, details?: unknown) =>

@@ -1,6 +1,6 @@
 /** The rules of a shop with many tenants. Each tenant has its own stock and its own orders. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 const Tenant = z.string().min(1);
 export const Sku = z.string().regex(/^[\w-]{1,40}$/);

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { MachineClient } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 import { replyWithError } from './errors.ts';
 import type machine from './machine.ts';
 import { NewOrder, NewStock, Sku } from './machine.ts';

@@ -3,7 +3,7 @@ import Fastify from 'fastify';
 import { pino } from 'pino';
 import { collectDefaultMetrics, register } from 'prom-client';
 import { startNode } from 'scriptorium';
-import { z } from 'zod';
+import * as z from 'zod';
 import machine from './machine.ts';
 import { routes } from './routes.ts';
 import { shipOrders } from './shipping.ts';

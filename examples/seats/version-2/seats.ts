@@ -1,6 +1,6 @@
 /** Version 2 of the seat reservation: seats have prices. To deploy it, put it in the place of version 1. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 const HOLD_MILLIS = 60_000;
 
