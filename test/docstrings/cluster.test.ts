@@ -132,23 +132,24 @@ const counting = shared(async (owner) => {
   return { rig, worker };
 });
 
-async function startSeats(owner: Owner, options: Partial<main.NodeOptions<typeof seats>> = {}) {
-  const address = options.address ?? (await freeAddress());
-  const all = { directory: temporaryDirectory(), machine: seats, ...SMALL_DISK, ...options, address };
-  return { address, node: await owner.own(main.startNode(all)) };
-}
+/** Starts a node for an example that does not call the state machine. `COUNTER` loads much faster than the seats. */
+const startCounter = (owner: Owner, place: { address: string; peers?: string[] }) =>
+  owner.own(main.startNode({ directory: temporaryDirectory(), machine: COUNTER, ...SMALL_DISK, ...place }));
 
 /** A lone node that runs the seats of examples/, and named logs beside them. */
 const lone = shared(async (owner) => {
-  const started = await startSeats(owner);
-  await started.node.commands.hold(CLAIM, LONG_DEADLINE);
-  return started;
+  const address = await freeAddress();
+  const node = await owner.own(
+    main.startNode({ directory: temporaryDirectory(), machine: seats, address, ...SMALL_DISK }),
+  );
+  await node.commands.hold(CLAIM, LONG_DEADLINE);
+  return node;
 });
 
 const trio = shared(async (owner) => {
   const peers = await freeAddresses(3);
-  const nodes = await Promise.all(peers.map((address) => startSeats(owner, { address, peers })));
-  await Promise.all(nodes.map(({ node }) => node.ready({ deadlineMillis: PATIENCE_MILLIS })));
+  const nodes = await Promise.all(peers.map((address) => startCounter(owner, { address, peers })));
+  await Promise.all(nodes.map((node) => node.ready({ deadlineMillis: PATIENCE_MILLIS })));
   return nodes;
 });
 
@@ -264,7 +265,7 @@ const GIVEN: Makers = {
   seat: () => 'A1',
 
   // Servers and clients
-  node: async () => (await lone()).node,
+  node: lone,
   worker: async () => (await counting()).worker,
   cluster: async (run) => (isOfApplication(run) ? await testCluster() : (await counting()).rig.file),
   client: async (run) => run.own(main.Client.connect({ workers: [await workerAddress(run)] })),
@@ -311,7 +312,6 @@ interface Special {
 }
 
 const WITH_ORDERS: Special = { before: (run) => run.get('orders') };
-const OWN_CLUSTER: Special = { given: { cluster: (run) => run.own(testing.testCluster(seats)) } };
 const OWN_WORKER: Special = {
   given: { worker: async (run) => run.own((await counting()).rig.startWorker('second', { machine: COUNTER })) },
 };
@@ -353,8 +353,8 @@ const SPECIAL: Readonly<Record<string, Special>> = {
   'apps/logs/format/dead-letter.ts parseDeadLetter': { before: groupWithDeadLetter },
   'apps/streams/serve-streams.ts close': WITH_LOGS,
   'apps/streams/serve-streams.ts serveStreams': WITH_LOGS,
-  'apps/testing/cluster.ts deploy': OWN_CLUSTER,
-  'apps/testing/cluster.ts close': OWN_CLUSTER,
+  'apps/testing/cluster.ts deploy': { given: { cluster: (run) => run.own(testing.testCluster(seats)) } },
+  'apps/testing/cluster.ts close': { given: { cluster: (run) => run.own(testing.testCluster(COUNTER.module)) } },
   'apps/typed/client/failed-timers.ts list': FAILED_TIMER,
   'apps/typed/client/failed-timers.ts retry': FAILED_TIMER,
   'apps/typed/client/failed-timers.ts drop': FAILED_TIMER,
@@ -365,15 +365,15 @@ const SPECIAL: Readonly<Record<string, Special>> = {
   'apps/typed/format/refusal.ts isRefusal': { given: { error: () => new machine.Refusal('TAKEN', { seat: 'A1' }) } },
   'base/errors.ts constructor': { throws: 'NO_LEADER' },
   'embed/node.ts removeMember': {
-    given: { node: async () => (await trio())[0]!.node },
+    given: { node: async () => (await trio())[0] },
     addresses: { '10.0.0.3:7101': async () => (await trio())[2]!.address },
     repeatsAfter: 'CHANGE_REFUSED', // A voter may be behind for a moment.
   },
   'embed/node.ts decommission': {
-    given: { node: async () => (await trio())[1]!.node },
+    given: { node: async () => (await trio())[1] },
     repeatsAfter: 'CHANGE_REFUSED',
   },
-  'embed/node.ts stop': { given: { node: async (run) => (await startSeats(run)).node } },
+  'embed/node.ts stop': { given: { node: async (run) => startCounter(run, { address: await freeAddress() }) } },
   'embed/settings.ts peerCount': {
     addresses: { 'shop.svc:7101': async () => `localhost:${await freePorts(1)}` },
     async before() {

@@ -48,7 +48,9 @@ function project(files: Record<string, string>): string {
   for (const folder of ['node_modules', 'temporary']) mkdirSync(join(cwd, folder));
   // A copy, as if it were installed: vitest would compile a linked package as a part of the project.
   const installed = join(cwd, 'node_modules/scriptorium');
-  for (const name of ['package.json', 'dist/src']) cpSync(join(ROOT, name), join(installed, name), { recursive: true });
+  const isRun = (path: string): boolean => !/\.(map|d\.ts)$/.test(path);
+  for (const name of ['package.json', 'dist/src'])
+    cpSync(join(ROOT, name), join(installed, name), { recursive: true, filter: isRun });
   for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(installed, name));
   for (const name of ['zod', 'vitest']) symlinkSync(join(ROOT, 'node_modules', name), join(cwd, 'node_modules', name));
   return cwd;

@@ -1,9 +1,9 @@
 /** Sends the event `sold` for each seat, and a minute later the event of a refund. till.ts receives both. */
 
 import { defineMachine } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as v from 'valibot';
 
-const Sale = z.object({ tenant: z.string(), seat: z.string() });
+const Sale = v.object({ tenant: v.string(), seat: v.string() });
 
 export default defineMachine({
   name: 'box-office',

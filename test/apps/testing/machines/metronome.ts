@@ -1,6 +1,6 @@
 /** A state machine whose timer reschedules itself, and records each time at which it fires. */
 import { defineMachine } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 export default defineMachine({
   name: 'metronome',

@@ -3,7 +3,7 @@
  * `stumble` throws until `step` has run.
  */
 import { defineMachine } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as v from 'valibot';
 
 export default defineMachine({
   name: 'restless',
@@ -13,7 +13,7 @@ export default defineMachine({
     stumble: command(({ steps }) => {
       if (steps === 0) throw new Error('too early');
     }),
-    step: command(z.number(), (state, left, context) => {
+    step: command(v.number(), (state, left, context) => {
       state.steps++;
       if (left > 0) context.after(0, 'step', left - 1);
     }),

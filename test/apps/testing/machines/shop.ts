@@ -1,6 +1,6 @@
 /** Builds the releases of a correct state machine with timers and events. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 const Seat = z.object({ seat: z.string().regex(/^[A-Z]\d+$/) });
 

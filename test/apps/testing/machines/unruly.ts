@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 export default defineMachine({
   name: 'unruly',

@@ -1,7 +1,7 @@
 /** The state machine that the tests of the typed client call. */
 
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 export const shop = (label: string) =>
   defineMachine({

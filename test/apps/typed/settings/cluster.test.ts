@@ -128,15 +128,12 @@ test('the command line', async (context) => {
     assert.equal(await buy(worker), 12);
   });
 
-  await context.test('`status` shows the settings that are in force', async () => {
-    assert.match(
-      (await scriptorium('status', ...place)).stdout,
-      /^the code \w{6} has the settings \{"priceCents":7\}$/m,
-    );
+  const { stdout } = await scriptorium('status', ...place);
+  await context.test('`status` shows the settings that are in force', () => {
+    assert.match(stdout, /^the code \w{6} has the settings \{"priceCents":7\}$/m);
   });
 
-  await context.test('`status` does not offer to go back to a version that knows no settings', async () => {
-    const { stdout } = await scriptorium('status', ...place);
+  await context.test('`status` does not offer to go back to a version that knows no settings', () => {
     assert.match(stdout, /^the state machine has settings, so workers of protocol 18 cannot run it$/m);
     assert.doesNotMatch(stdout, /a downgrade to protocol .* is possible/);
   });

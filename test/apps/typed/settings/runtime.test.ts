@@ -60,7 +60,7 @@ const nested = defineMachine({ ...plain, settings: z.object({ tiers: z.array(z.o
 const dated = defineMachine({ ...plain, settings: z.object({ from: z.coerce.date() }) });
 const REFUSED: [string, StateMachineFactory, object, RegExp][] = [
   ['missing settings', shop, {}, /shop needs settings, and none were given: priceCents: /],
-  ['a wrong value', shop, { priceCents: '5' }, /shop refuses its settings: priceCents: .*expected number/],
+  ['a wrong value', shop, { priceCents: '5' }, /shop refuses its settings: priceCents: .*Expected number/],
   ['a misspelt name', shop, { priceCents: 5, openingCent: 1 }, /does not keep settings\.openingCent;/],
   ['a stripped field in an array', nested, { tiers: [{ cents: 1, key: 'x' }] }, /keep settings\.tiers\[0\]\.key;/],
   [

@@ -1,10 +1,10 @@
 /** A state machine whose initial state, timer, commands and query read its settings. */
 import { defineMachine } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as v from 'valibot';
 
 export default defineMachine({
   name: 'shop',
-  settings: z.object({ priceCents: z.number().int(), openingCents: z.number().default(0) }),
+  settings: v.object({ priceCents: v.pipe(v.number(), v.integer()), openingCents: v.optional(v.number(), 0) }),
   state: ({ settings }) => ({ totalCents: settings.openingCents }),
   timers: (command) => ({
     charge: command((state, _input, { settings }) => (state.totalCents += settings.priceCents)),
