@@ -27,7 +27,9 @@ const COPIES = [0, 1, 2];
 const PRICE_CENTS = 900;
 const SHIPPING_CENTS = 350;
 /** The shortest pause between the requests of one caller. */
-const PACE_MILLIS = 150;
+const PACE_MILLIS = 300;
+/** The same pause while a copy is starting. That copy gets no calls yet, and needs the processors. */
+const SLOW_PACE_MILLIS = 1500;
 
 interface Answer {
   /** 0 if no answer has arrived. */
@@ -53,7 +55,7 @@ function buildReleases(): string {
     'package.json': '{ "type": "module" }',
     'tsconfig.json': JSON.stringify({
       extends: join(ROOT, 'tsconfig.json'),
-      compilerOptions: { rootDir: '.', outDir: 'dist', tsBuildInfoFile: 'dist/tsbuildinfo' },
+      compilerOptions: { rootDir: '.', outDir: 'dist', tsBuildInfoFile: null, composite: false, declaration: false },
       include: ['1', '2'],
     }),
   });
@@ -88,7 +90,7 @@ test('the shop example', { timeout: 1_800_000 }, async (context) => {
     for (const version of ['1', '2']) run(releases, process.execPath, join(version, 'shop.test.js'));
   });
 
-  // The warehouse never answers the very first job, and fails the first attempt of every tenth order.
+  // The warehouse never answers the very first job, and fails the first attempt of every fifth order.
   const attempted = new Set<string>();
   const shipped = new Map<string, unknown>();
   const warehouse = createServer(async (request, response) => {
@@ -98,7 +100,7 @@ test('the shop example', { timeout: 1_800_000 }, async (context) => {
     const isFirstAttempt = !attempted.has(key);
     attempted.add(key);
     if (isFirstAttempt && attempted.size === 1) return;
-    if (isFirstAttempt && key.endsWith('0')) response.statusCode = 503;
+    if (isFirstAttempt && /[05]$/.test(key)) response.statusCode = 503;
     else shipped.set(key, order);
     response.end();
   });
@@ -220,8 +222,9 @@ test('the shop example', { timeout: 1_800_000 }, async (context) => {
       const isKnown = first.status === 200 || first.body.outcome === 'not-executed';
       if (call.body && isKnown && count % 5 !== 0) told.push({ call, answer: first });
       else if (call.body) inBackground(repeat(call, first, copy + 1));
-      // Callers slow down on a slow host, so that the load does not starve the copy that is starting.
-      await pause(PACE_MILLIS + Math.min(2000, 3 * (Date.now() - sentAt)));
+      const paceMillis = inRotation.size === COPIES.length ? PACE_MILLIS : SLOW_PACE_MILLIS;
+      // Callers slow down further on a slow host, so that the load does not starve the copies.
+      await pause(paceMillis + Math.min(2000, 3 * (Date.now() - sentAt)));
     }
   }
 
