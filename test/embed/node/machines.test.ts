@@ -1,7 +1,9 @@
 /**
- * Tests named machines on three real nodes with TLS: adding them to a running cluster, wrong options, a deploy and a
- * deletion. Two nodes serve the machines. The third has only a scribe, which keeps the quorum during their restarts.
- * Each test continues with the cluster that the test before it has left.
+ * Tests named machines on three real nodes: adding them to a running cluster, wrong options, a deploy and a deletion.
+ * Two nodes serve the machines. The third has only a scribe, which keeps the quorum during their restarts. Each test
+ * continues with the cluster that the test before it has left.
+ *
+ * That cluster has no TLS, because each restart would cost many handshakes for each shard. The last test has TLS.
  */
 import assert from 'node:assert/strict';
 import { symlinkSync, writeFileSync } from 'node:fs';
@@ -21,6 +23,7 @@ import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 import { TALLY } from './rig.ts';
+import tally from './tally.ts';
 
 /** A restart or a deploy starts dozens of threads in this one process, which takes long on a busy host. */
 const LONG = { deadlineMillis: 240_000 };
@@ -42,15 +45,15 @@ function release(step: number): URL {
 
 const seats = { machine: release(1), shards: 2 };
 const MACHINES = { seats, news: NAMED_LOGS };
-const secret = '4f1c9a7be2d05836'.repeat(4);
 const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
 const nodes: EmbeddedNode<MachineType, { seats: EmbeddedMachine; news: EmbeddedShard }>[] = [];
 const labels = new Set<unknown>();
 const logger = { ...silentLogger, info: ({ shard }: { shard?: unknown }) => void labels.add(shard) };
-const common = { peers, secret, electionTimeoutMillis: 1500, segmentBytes: SEGMENT_BYTES, logger };
+const common = { peers, electionTimeoutMillis: 1500, segmentBytes: SEGMENT_BYTES, logger };
 const optionsAt = (at: number) => ({ ...common, directory: join(root, `data-${at}`), address: peers[at] });
 const scribeOnly = await startNode({ ...optionsAt(2), roles: ['scribe'] });
-after(() => Promise.all([...nodes, scribeOnly].map((node) => node.stop())));
+const stopAll = () => Promise.all([...nodes, scribeOnly].map((node) => node.stop()));
+after(stopAll);
 
 async function restart(at: number, options: object): Promise<(typeof nodes)[number]> {
   await nodes[at]?.stop();
@@ -60,9 +63,7 @@ async function restart(at: number, options: object): Promise<(typeof nodes)[numb
 
 async function asOperator<Result>(work: (contacts: Parameters<typeof listMachines>[0]) => Promise<Result>) {
   const { clusterId } = (await nodes[0]!.status()).worker!;
-  const authority = await Secret.from(secret);
-  const security = await authority.securityOf({ clusterId, role: 'admin', id: 'test' }, [], silentLogger);
-  return await work({ clusterId, security, scribes: peers, workers: [] }).finally(() => authority.close());
+  return await work({ clusterId, scribes: peers, workers: [] });
 }
 
 const names = async () => (await asOperator(listMachines)).map(({ name }) => name);
@@ -133,4 +134,25 @@ test('a deleted machine stays deleted while the nodes run, and its calls say so'
     await node.ready(LONG);
   }
   assert.deepEqual(await names(), ['news']);
+});
+
+test('with TLS, two nodes create and serve a named machine, and an operator deletes it', async (context) => {
+  await stopAll();
+  const secret = '4f1c9a7be2d05836'.repeat(4);
+  const pair = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const options = { ...common, peers: pair, secret, machines: { tally } };
+  const secure = await Promise.all(
+    pair.map((address) => startNode({ ...options, address, directory: join(root, address) })),
+  );
+  context.after(() => Promise.all(secure.map((node) => node.stop())));
+  for (const [at, node] of secure.entries())
+    assert.equal(await node.machines.tally.commands.tick(undefined, LONG), at + 1);
+
+  const { clusterId } = (await secure[0]!.status()).worker!;
+  const authority = await Secret.from(secret);
+  context.after(() => authority.close());
+  const security = await authority.securityOf({ clusterId, role: 'admin', id: 'test' }, [], silentLogger);
+  const contacts = { clusterId, security, scribes: pair, workers: [] };
+  await deleteMachine(contacts, 'tally');
+  assert.deepEqual(await listMachines(contacts), []);
 });
