@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../src/base/log.ts';
 import { type NodeSettings, type Servers, startServers } from '../../src/embed/servers.ts';
@@ -15,15 +16,21 @@ import { signCode, whyNotSigned } from '../../src/net/tls/code-signature.ts';
 import { Secret } from '../../src/net/tls/secret.ts';
 import { bundleModule } from '../../src/node/machine/bundle.ts';
 import { encodeBundle, MAX_BUNDLE_BYTES, signatureOf } from '../../src/node/machine/programs/stored-bundle.ts';
+import { askForCluster } from '../../src/ops/bootstrap/reach-cluster.ts';
+import { checkHealth } from '../../src/ops/operator/health/checker.ts';
+import { ClusterWatch } from '../../src/ops/operator/monitor/cluster-status.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
+import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { read, untilSays, write } from './peers-rig.ts';
 
 const OLD = 'o'.repeat(32);
 const NEW = 'n'.repeat(32);
 const BOTH = { secret: NEW, previousSecret: OLD };
+/** Each poll of the cluster makes a TLS handshake with every server, so polls are rare. */
+const POLL_MILLIS = 500;
 const files = writeTree({ old: OLD, new: NEW });
 
 function machineOf(version: number) {
@@ -62,7 +69,10 @@ async function clusterOf(context: TestContext, count: number) {
   const restart = async (at: number, settings: Partial<NodeSettings>): Promise<Servers> => {
     await nodes[at]?.stop();
     const place = { directory: join(root, `${at}`), address: addresses[at]!, peers, electionTimeoutMillis: 1500 };
-    nodes[at] = await startServers({ ...place, machine: SECOND, ...settings }, { log: silentLogger });
+    nodes[at] = await startServers(
+      { ...place, segmentBytes: SEGMENT_BYTES, machine: SECOND, ...settings },
+      { log: silentLogger },
+    );
     return nodes[at];
   };
   const restartAll = async (settings: Partial<NodeSettings>): Promise<void> => {
@@ -70,13 +80,19 @@ async function clusterOf(context: TestContext, count: number) {
     await Promise.all(peers.map((_, at) => restart(at, settings)));
     for (const node of nodes) await untilSays(node, /^ready$/);
   };
-  /** Waits until `scriptorium status` shows an alarm with this code and message. */
-  const untilAlarm = (code: string, message: RegExp, ...secrets: string[]) =>
-    until(`the alarm ${code}`, async () => {
-      const { stdout } = await scriptorium('status', '--json', '--peers', peers.join(), ...secrets);
-      const { alarms = [] }: { alarms?: { code: string; message: string }[] } = JSON.parse(stdout || '{}');
-      return alarms.find((alarm) => alarm.code === code && message.test(alarm.message));
+  /** Waits until the health checker shows an alarm with this code and message to an operator who has `secret`. */
+  const untilAlarm = async (code: string, message: RegExp, secret: string): Promise<void> => {
+    const trust = await Secret.from(secret);
+    context.after(() => trust.close());
+    const { access } = await until('the cluster', () =>
+      askForCluster(peers, trust).catch(() => pause(POLL_MILLIS, undefined)),
+    );
+    await until(`the alarm ${code}`, async () => {
+      await pause(POLL_MILLIS);
+      const cluster = await new ClusterWatch().poll({ access, scribes: peers, workers: [] });
+      return checkHealth({ cluster }).find((alarm) => alarm.code === code && message.test(alarm.message));
     });
+  };
   const accessWith = async (given: string, previous?: string) => {
     const { clusterId } = nodes[0]!.scribe!;
     const secret = await Secret.from(given, previous);
@@ -101,7 +117,6 @@ async function clusterOf(context: TestContext, count: number) {
   return { peers, root, nodes, kill, restart, restartAll, untilAlarm, isSignedAnew, plant };
 }
 
-const WITH_NEW = ['--secret-file', join(files, 'new')];
 const WITH_OLD = ['--secret-file', join(files, 'old')];
 
 test('the secret is changed node by node', async (context) => {
@@ -116,25 +131,28 @@ test('the secret is changed node by node', async (context) => {
       await restart(0, { secret: NEW }),
       /not of this secret; .* give the old one as the previous secret/,
     );
-    await untilAlarm('other-secret', /previous secret/, ...WITH_OLD);
+    await untilAlarm('other-secret', /previous secret/, OLD);
   });
 
   await context.test('a node with both secrets serves beside nodes that have only the old secret', async () => {
     await untilSays(await restart(0, BOTH), /^ready$/);
     await write(nodes[0]!.worker!, 'b');
-    const both = [...WITH_NEW, '--previous-secret-file', join(files, 'old')];
-    await untilAlarm('changing-secret', /is not the secret of scribe/, ...both);
+    const both = ['--secret-file', join(files, 'new'), '--previous-secret-file', join(files, 'old')];
+    await until('`status` to show the alarm', async () => {
+      const { stdout } = await scriptorium('status', '--peers', peers.join(), ...both);
+      return /: changing-secret: .*is not the secret of scribe/.test(stdout) || undefined;
+    });
   });
 
   await context.test('a client with only the old secret is served, and named as a reason to keep it', async () => {
     for (const at of [1, 2]) await untilSays(await restart(at, BOTH), /^ready$/);
     await write(client, 'c');
-    await untilAlarm('changing-secret', /^the previous secret is used by client client-\w+$/, ...WITH_NEW);
+    await untilAlarm('changing-secret', /^the previous secret is used by client client-\w+$/, NEW);
     await client.close();
   });
 
   await context.test('the old secret is dropped node by node once the health checker allows that', async () => {
-    await untilAlarm('droppable-secret', /./, ...WITH_NEW);
+    await untilAlarm('droppable-secret', /./, NEW);
     await using moved = await Client.connect({ workers: peers, ...BOTH });
     for (const at of [0, 1, 2]) {
       await untilSays(await restart(at, { secret: NEW }), /^ready$/);
@@ -216,7 +234,7 @@ test('a host whose OpenSSL does not allow TLS 1.3', async (context) => {
   await context.test('is named by both sides and by the health checker if only native links fail', async () => {
     await using limited = startLimited('MaxProtocol = TLSv1.2');
     await limited.untilLogs(/could not connect: the TLS handshake failed: .*TLS 1\.3/);
-    await untilAlarm('failed-handshake', /the other side does not allow TLS 1\.3/, ...WITH_OLD);
-    await untilAlarm('refused-caller', /TLS 1\.3/, ...WITH_OLD);
+    await untilAlarm('failed-handshake', /the other side does not allow TLS 1\.3/, OLD);
+    await untilAlarm('refused-caller', /TLS 1\.3/, OLD);
   });
 });

@@ -121,7 +121,7 @@ test('the command line forms and finds a cluster by a name in the hosts file', {
       ${cli} node --dir "${temporaryDirectory()}/$last" --address 127.0.0.$last:${port} ${cluster} --peer-count 3 \\
         --machine scriptorium/logs >&2 &
     done
-    until status=$(${cli} status --json ${cluster}); do :; done
+    until sleep 3; status=$(${cli} status --json ${cluster}); do :; done
     echo "$status"`;
   const unshare = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c', script];
   const { stdout } = await promisify(execFile)('unshare', unshare, { timeout: LIMIT_MILLIS, killSignal: 'SIGKILL' });
