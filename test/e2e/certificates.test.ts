@@ -47,7 +47,7 @@ test('N09 N10: certificates are checked, revoked and replaced while clients writ
   }));
 
 test('a running cluster changes over to certificates without a failed call', () =>
-  withCluster({ workers: 2 }, async (cluster) => {
+  withCluster({ workers: 2, hasAdminPorts: true }, async (cluster) => {
     const writers = new Writers(await connect(cluster));
     await changeOver(cluster, writers);
     await writers.stop();

@@ -298,7 +298,7 @@ const allReady = (cluster: Cluster): Promise<true> =>
   });
 
 test('O06 P31: an operator can follow an outage in the logs, in `status` and at /readyz', (context) =>
-  withCluster({}, async (cluster) => {
+  withCluster({ hasAdminPorts: true }, async (cluster) => {
     await allReady(cluster);
     for (const { id } of cluster.workers)
       await until(`${id} to tell who leads`, () =>

@@ -85,7 +85,7 @@ test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scrib
     assert.equal((JSON.parse(kept.stdout) as RecoveryPlan).confirmation, plan.confirmation, 'the old log is as it was');
     const file = join(into, 'cluster.json');
     const scribe = await ServerProcess.start(['scribe', '--dir', join(into, 'a'), '--listen', a!.address]);
-    const listening = ['--listen', worker.address, '--resp', worker.redis, '--admin', worker.admin];
+    const listening = ['--listen', worker.address, '--resp', worker.redis];
     const server = await ServerProcess.start(['worker', '--cluster', file, '--id', 'w1', ...listening]);
     try {
       await until('a leader', async () => {

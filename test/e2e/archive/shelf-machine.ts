@@ -1,7 +1,7 @@
 /** A typed machine whose state is a shelf of numbered texts, which can be made large enough for chunks. */
 import { createHash } from 'node:crypto';
 import { defineMachine } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 const TEXT_BYTES = 4096;
 

@@ -1,6 +1,6 @@
 /** A typed machine with a small state, which refuses some of its calls. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 export default defineMachine({
   name: 'tickets',

@@ -250,7 +250,7 @@ async function recordsOf(url: string, first: IncomingMessage): Promise<unknown[]
 for (const { library, transport, skip } of budget(LIBRARIES.slice(0, 1), [...LIBRARIES]))
   test(`${READERS} readers of one log all get every record, with ${library}`, { skip }, () =>
     Cluster.with(
-      { scribes: 1, workers: 2, machine: 'scriptorium/logs', flags: ['--transport', transport] },
+      { hasAdminPorts: true, scribes: 1, workers: 2, machine: 'scriptorium/logs', flags: ['--transport', transport] },
       async (cluster) => {
         const leader = await cluster.leader();
         const follower = cluster.workers.find((it) => it !== leader)!;

@@ -1,5 +1,5 @@
 /** A state machine in several versions. Each migration loses the money, and version 1 lacks `tip` and `remind`. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { defineMachine, Refusal, type RollbackBounds } from '../../../../src/machine.ts';
 
 const forget = () => ({ cents: 0, notes: [] });

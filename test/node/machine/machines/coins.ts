@@ -1,7 +1,7 @@
 /** A machine that differs between versions of Node.js, in the value of `10 ** -5` and in the errors of `JSON.parse`. */
 
 import { defineMachine } from 'scriptorium/machine';
-import { z } from 'zod';
+import * as z from 'zod';
 
 export default defineMachine({
   name: 'coins',
