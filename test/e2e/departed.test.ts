@@ -13,6 +13,7 @@ import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
+import { reset } from '../harness/reset.ts';
 import { NEEDS_REDIS, roles, withEngine } from './engine/servers.ts';
 
 /** Long enough to count as a stall, and too short for an election. */
@@ -36,7 +37,7 @@ async function onlyWhoStays(address: string, key: string, begin: () => unknown, 
   );
   await pause(FROZEN_MILLIS);
   closes!.destroy();
-  resets!.resetAndDestroy();
+  reset(resets!);
   await pause(100); // no event shows when the worker has noticed the closed connections
   await end();
   assert.equal(`${(await once(stays!, 'data'))[0]}`, ':100\r\n');

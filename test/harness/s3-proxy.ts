@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
+import { reset } from './reset.ts';
 
 /** What happens to one request. With `lostAnswer` and the faults after it, the server has executed the request. */
 export type S3Fault =
@@ -61,7 +62,7 @@ export class S3Proxy implements Disposable {
   async #handle(incoming: IncomingMessage, answer: ServerResponse): Promise<unknown> {
     const fault = this.fault();
     if (fault !== 'none') this.faults += 1;
-    if (fault === 'reset') return incoming.socket.resetAndDestroy();
+    if (fault === 'reset') return reset(incoming.socket);
     const sent = await buffer(incoming);
     if (fault === 'silence') return null;
     if (fault === 'slowDown') return answerError(answer, 503, 'SlowDown');
@@ -74,7 +75,7 @@ export class S3Proxy implements Disposable {
     const forwarded = request(this.#target, { method: incoming.method, path: incoming.url, headers }).end(sent);
     const [real] = (await once(forwarded, 'response')) as [IncomingMessage];
     const body = await buffer(real);
-    if (fault === 'lostAnswer') return incoming.socket.resetAndDestroy();
+    if (fault === 'lostAnswer') return reset(incoming.socket);
     if (fault === 'errorAfterwards') return answerError(answer, 500, 'InternalError');
     answer.writeHead(real.statusCode ?? 500, real.headers);
     if (fault !== 'cutBody' && fault !== 'stalledBody') return answer.end(body);
