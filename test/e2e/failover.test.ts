@@ -124,20 +124,21 @@ const LEASES = {
   scribeFlags: ['--max-lease-millis', `${LEASE_MILLIS}`],
 };
 
-const holdsLease = (cluster: Cluster, id: string): Promise<true> =>
-  until(`${id} to hold a lease`, async () =>
-    (await cluster.workerStatus(id))?.lease.held === true ? true : undefined,
-  );
+/** Waits for a leader that holds a lease, and returns its id. On a busy machine, the leader may change meanwhile. */
+const leaseHolder = (cluster: Cluster): Promise<string> =>
+  until('a leader that holds a lease', async () => {
+    const { id } = await cluster.leader();
+    return (await cluster.workerStatus(id))?.lease.held === true ? id : undefined;
+  });
 
 /** Freezes a leader that holds a lease, and resumes it when another worker leads. It must notice the expired lease. */
 const freezeLeader: Fault = async (cluster, _, load) => {
-  const { id } = await cluster.leader();
-  await holdsLease(cluster, id);
+  const id = await leaseHolder(cluster);
   cluster.process(id).kill('SIGSTOP');
-  const next = await cluster.leader([id]);
+  await cluster.leader([id]);
   await load.moreWrites(WRITES_BETWEEN); // These writes make the frozen leader's state stale.
   cluster.process(id).kill('SIGCONT');
-  await holdsLease(cluster, next.id);
+  await leaseHolder(cluster);
 };
 
 describe('three scribes, three workers, eight clients, leases', () => {
