@@ -22,7 +22,7 @@ const words = (...all: readonly string[]): Uint8Array[] => all.map((word) => Buf
 const INCREMENT = encodeCommand(words('incr', 'n'));
 
 test('C01: a counter counts each call once while connections break and leaders are killed', (context) =>
-  withCluster({ workers: budget(2, 3), relayed: true }, async (cluster) => {
+  withCluster({ workers: budget(2, 3), relayed: 'all' }, async (cluster) => {
     await cluster.leader();
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const answers: string[] = [];

@@ -327,9 +327,9 @@ export class Cluster extends LocalCluster {
     this.#disk?.setSyncMillis(millis);
   }
 
-  /** Closes all connections that the calling process has to the scribes through their relays. */
+  /** Closes all connections that the calling process has to the servers through their relays. */
   interrupt(): void {
-    for (const relay of this.#relays.values()) relay.interrupt(process.pid);
+    for (const relay of this.#allRelays()) relay.interrupt(process.pid);
   }
 
   /** Ends all partitions and slowdowns of the network. */
