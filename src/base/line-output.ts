@@ -109,7 +109,9 @@ export function restoreNonBlocking(): void {
  * the shell shares the original descriptor and expects it to block. For a regular file, returns `descriptor` itself.
  */
 function withoutBlocking(descriptor: number): number {
-  if (fstatSync(descriptor).isFile()) return descriptor;
+  // After a plain `fstat` of a pipe, Node.js 20.20 resolves no symbolic links, so a package that pnpm has installed cannot
+  // find its dependencies (findings/node-resolves-no-symlinks-after-fstat-of-a-pipe.sh). With `bigint`, it is unaffected.
+  if (fstatSync(descriptor, { bigint: true }).isFile()) return descriptor;
   const { O_WRONLY, O_APPEND, O_NONBLOCK, O_NOCTTY } = constants;
   try {
     return openSync(`/proc/self/fd/${descriptor}`, O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY);
