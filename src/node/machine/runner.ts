@@ -282,7 +282,7 @@ export class Runner {
     // A log that was restored empty has its mark before the entry that names its code. A worker that was started with
     // that code has applied the mark to the machine that it keeps, so a worker that replaces its machine must do so too.
     if (isFirst) for (const { mark, entry } of this.#restores) machine.clusterRestored?.(mark, entry);
-    else if (this.#appliedIndex > 0) {
+    if (!isFirst && this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
       const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));
