@@ -24,7 +24,7 @@ const sourceOf = (name: string): string => readFileSync(join(ROOT, 'examples/sea
 
 test('the machine and the server of the tutorial need no cast', () => {
   const code = (sourceOf('seats.ts') + sourceOf('server.ts')).replace(/\/\/ .*|\/\*.*?\*\//g, '');
-  assert.doesNotMatch(code, /\b(as|any)\b|[\w)\]]!(?!=)/);
+  assert.doesNotMatch(code, /(?<!import \* )\b(as|any)\b|[\w)\]]!(?!=)/);
 });
 
 test('the files of the tutorial equal those of examples/seats', () => {

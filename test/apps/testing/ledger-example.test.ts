@@ -21,7 +21,7 @@ test('the ledger example contains no type cast', () => {
   const folder = join(ROOT, 'examples/ledger');
   for (const name of readdirSync(folder)) {
     const code = readFileSync(join(folder, name), 'utf8').replace(/\/\/ (?!@ts-)[^\n]*|\/\*.*?\*\//gs, '');
-    assert.doesNotMatch(code, /\b(as|any)\b|[\w)\]]!(?!=)|@ts-/, name);
+    assert.doesNotMatch(code, /(?<!import \* )\b(as|any)\b|[\w)\]]!(?!=)|@ts-/, name);
   }
 });
 
