@@ -40,6 +40,7 @@ import type { NamedMachine } from '../../core/types.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import type { FoundScribe } from '../../net/rpc/status-queries.ts';
 import type { SharedPort } from '../../net/shared-port.ts';
+import { clusterIn } from '../../net/status/shard-reports.ts';
 import type { IndexedConfiguration, ScribeStatus } from '../../net/status/status.ts';
 import { noteServedShards } from '../../node/machine/memory/memory-gauge.ts';
 import { limitBytes } from '../../node/machine/memory/process-memory.ts';
@@ -95,8 +96,10 @@ interface Progress {
 const positionsOf = ({ shards, only }: ServedMachine): readonly number[] =>
   only ?? Array.from({ length: shards }, (_, position) => position);
 
-function listingIn({ cluster, configuration, commitIndex }: ScribeStatus): Listing[] {
-  if (cluster !== undefined) return [{ ...cluster.voters, index: cluster.index, machines: cluster.machines }];
+function listingIn(status: ScribeStatus): Listing[] {
+  const { configuration, commitIndex } = status;
+  const cluster = clusterIn(status);
+  if (cluster !== null) return [{ ...cluster.voters, index: cluster.index, machines: cluster.machines }];
   return configuration.index > 0 && configuration.index <= commitIndex ? [configuration] : [];
 }
 
