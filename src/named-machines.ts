@@ -83,9 +83,9 @@ export async function listMachines(options: MachinesOptions): Promise<readonly M
 }
 
 /**
- * Deletes a named machine with the logs and snapshots of all its shards. This cannot be undone. Resolves with true once
- * the deletion is committed, or with false if no machine has that name. After an error with the outcome `unknown`, call
- * the function again.
+ * Deletes a named machine with the logs and snapshots of all its shards. This cannot be undone, and no later machine of
+ * this cluster can have the name. Resolves with true once the deletion is committed, or with false if no machine has that
+ * name. After an error with the outcome `unknown`, call the function again.
  * @example await deleteMachine('trial', { peers: ['127.0.0.1:7101'] });
  * @throws FORBIDDEN unless the caller is an admin; any error of `listMachines`.
  */

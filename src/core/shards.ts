@@ -4,7 +4,8 @@
  * other shards. Scribes run no state machine, but they read configurations, and so learn which logs to open or drop.
  *
  * The shards of a machine have consecutive numbers. A number is never used twice, so that the old log of a deleted
- * machine can never be taken for the log of a new machine with the same name.
+ * machine can never be taken for the log of a new machine. A name is never used twice either. Readers keep positions and
+ * fencing tokens under a machine's name, and a new machine of that name would give the same numbers to other records.
  */
 import { MAX_SHARD_NUMBER, MAX_SHARDS } from './limits.ts';
 import type { Configuration, NamedMachine, Plan, Voters } from './types.ts';
@@ -13,8 +14,8 @@ import type { Configuration, NamedMachine, Plan, Voters } from './types.ts';
 export type MachineChange =
   /** Create a machine with 1 to 64 shards. If it exists with that number of shards, nothing changes. */
   | { readonly kind: 'createMachine'; readonly name: string; readonly shards: number; readonly quotaBytes?: number }
-  /** Delete a machine and all its data. `firstShard` keeps a repeated request from deleting a later namesake. */
-  | { readonly kind: 'deleteMachine'; readonly name: string; readonly firstShard: number }
+  /** Delete a machine and all its data. No later machine can have its name. */
+  | { readonly kind: 'deleteMachine'; readonly name: string }
   /** Set the disk quota of each shard of a machine, or remove the quota with null. */
   | { readonly kind: 'machineQuota'; readonly name: string; readonly quotaBytes: number | null };
 
@@ -27,7 +28,13 @@ export const MACHINE_NAME_PATTERN = /^[A-Za-z][A-Za-z0-9_-]{0,63}$/;
 /** The reason for refusing a change that may succeed as soon as the change before it is complete. */
 export const CHANGE_UNDER_WAY = 'another change of the members is under way';
 
-/** The most characters of the list of machines as JSON. The list must fit into a status and a snapshot's manifest. */
+/** Part of the reason for refusing to create a machine whose name a deleted machine has had. */
+export const NAME_USED_UP = 'was deleted, and its name cannot be used again';
+
+/**
+ * The most characters of the machines and the deleted names as JSON. Both must fit into a status and a snapshot's
+ * manifest. A name is shorter than its machine's entry, so a deletion always fits.
+ */
 const MAX_LIST_LENGTH = 56 * 1024;
 
 /** Anything that lists machines: a configuration of shard 0, or the field `cluster` of a scribe's status. */
@@ -82,15 +89,21 @@ export const isDeletedShard = (list: MachineList & { readonly nextShard?: number
   shard > 0 && shard < (list.nextShard ?? 1) && shardNumbered(list, shard) === undefined;
 
 /** Returns the fields about named machines, which every other change of a configuration must preserve. */
-export const machineFieldsOf = ({ machines, nextShard, followedIndex }: Configuration): Partial<Configuration> => ({
+export const machineFieldsOf = ({
+  machines,
+  deletedNames,
+  nextShard,
+  followedIndex,
+}: Configuration): Partial<Configuration> => ({
   ...(machines && { machines }),
+  ...(deletedNames && { deletedNames }),
   ...(nextShard !== undefined && { nextShard }),
   ...(followedIndex !== undefined && { followedIndex }),
 });
 
 /** The configuration as if the cluster had never had a named machine. */
 export function withoutMachines(configuration: Configuration): Configuration {
-  const { machines: _machines, nextShard: _nextShard, followedIndex: _followedIndex, ...rest } = configuration;
+  const { machines: _machines, deletedNames: _names, nextShard: _next, followedIndex: _index, ...rest } = configuration;
   return rest;
 }
 
@@ -118,12 +131,12 @@ function listing({ machines: _, ...rest }: Configuration, machines: readonly Nam
  */
 export function planMachines(configuration: Configuration, change: MachineChange): Plan {
   if (change.kind === 'createMachine') return planCreation(configuration, change);
-  const { machines = [] } = configuration;
+  const { machines = [], deletedNames = [] } = configuration;
   const machine = machineNamed(configuration, change.name);
   if (change.kind === 'deleteMachine') {
-    if (machine?.firstShard !== change.firstShard) return { kind: 'same' };
+    if (machine === undefined) return { kind: 'same' };
     const others = machines.filter((other) => other !== machine);
-    return listing(configuration, others);
+    return listing({ ...configuration, deletedNames: [...deletedNames, machine.name] }, others);
   }
   if (machine === undefined) return refused(`no machine is called ${change.name}`);
   const { quotaBytes = null, ...unlimited } = machine;
@@ -136,9 +149,13 @@ export function planMachines(configuration: Configuration, change: MachineChange
 /** A new shard begins with the voters of shard 0, so these voters must not be changing. */
 function planCreation(configuration: Configuration, change: Extract<MachineChange, { kind: 'createMachine' }>): Plan {
   const { name, shards, quotaBytes } = change;
-  const { scribes, quorums, machines = [], nextShard: firstShard = 1 } = configuration;
+  const { scribes, quorums, machines = [], deletedNames = [], nextShard: firstShard = 1 } = configuration;
   const why = whyNotMachine(change);
   if (why !== null) return refused(why);
+  if (deletedNames.includes(name))
+    return refused(
+      `the machine ${name} ${NAME_USED_UP}, because readers with saved positions would miss records; choose another name`,
+    );
   const existing = machineNamed(configuration, name);
   if (existing?.shards === shards) return { kind: 'same' };
   if (existing !== undefined)
@@ -157,7 +174,10 @@ function planCreation(configuration: Configuration, change: Extract<MachineChang
     return refused(`this cluster has used up its ${MAX_SHARD_NUMBER} shard numbers; create ${name} in another cluster`);
   const firstVoters: Voters = quorums === undefined ? { scribes } : { scribes, quorums };
   const all = [...machines, { name, firstShard, shards, firstVoters, ...(quotaBytes !== undefined && { quotaBytes }) }];
-  if (JSON.stringify(all).length > MAX_LIST_LENGTH)
-    return refused(`with ${scribes.length} scribes, the list of machines has no room for ${name}; delete a machine`);
+  if (JSON.stringify([...all, ...deletedNames]).length > MAX_LIST_LENGTH)
+    return refused(
+      `with ${scribes.length} scribes and ${deletedNames.length} names of deleted machines, the list of machines has ` +
+        `no room for ${name}; delete a machine, or create ${name} in another cluster`,
+    );
   return listing({ ...configuration, nextShard: firstShard + shards }, all);
 }

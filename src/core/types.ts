@@ -260,6 +260,8 @@ export interface Configuration extends Voters {
   readonly wasRestored?: true;
   /** The named machines, in the order of their creation. Only shard 0 lists them. Absent if there is none. */
   readonly machines?: readonly NamedMachine[];
+  /** The names of all deleted machines, which no new machine can have. Absent if there is none. */
+  readonly deletedNames?: readonly string[];
   /**
    * The number that the next new shard gets. Absent until the first named machine is created. From then on, all servers
    * need protocol version 20 or later, even after all named machines are deleted.

@@ -24,6 +24,8 @@
  *      for each machine: its name; u32 first shard; u8 shards; u64 quota (0 = none); a set and its two quorum sizes
  *    version 7, in another shard than shard 0, once its members have changed:
  *      u8 7; a configuration of version 1 to 5; u64 index of the configuration of shard 0 that it follows
+ *    version 8, once a named machine has been deleted:
+ *      u8 8; the fields of version 6; u16 count (at least 1); the name of each deleted machine
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
  * quorum sizes that allow two conflicting decisions.
@@ -62,6 +64,7 @@ const ARCHIVE_VERSION = 4;
 const WORKERS_VERSION = 5;
 const MACHINES_VERSION = 6;
 const FOLLOWING_VERSION = 7;
+const DELETED_NAMES_VERSION = 8;
 export const MAX_URL_BYTES = 1024;
 export const MAX_RETENTION_DAYS = 0xffff;
 const KEY_ID_PATTERN = /^[0-9a-f]{8,64}$/;
@@ -153,10 +156,16 @@ const MACHINES = struct({ nextShard: u32, machines: list(u8, MACHINE, MAX_SHARDS
     ),
   );
 
+const DELETED_NAMES = list(u16, MACHINE_NAME, MAX_SHARD_NUMBER).refuse(
+  'a version 8 configuration without deleted machines',
+  ({ length }) => length === 0,
+);
+
 /** The lowest version that can hold this configuration. */
 export function configurationVersion(configuration: Configuration): number {
   const { quorums, outgoing, target, archive, hadArchive, wasRestored } = configuration;
   const second = outgoing ?? target;
+  if (configuration.deletedNames !== undefined) return DELETED_NAMES_VERSION;
   if (configuration.nextShard !== undefined || configuration.machines !== undefined) return MACHINES_VERSION;
   if (configuration.followedIndex !== undefined) return FOLLOWING_VERSION;
   if (archive !== undefined && configuration.archiveWorkers !== undefined) return WORKERS_VERSION;
@@ -171,11 +180,12 @@ function writeConfiguration(writer: ByteWriter, configuration: Configuration): v
   const which = second === undefined ? NOTHING : outgoing === undefined ? TARGET : OUTGOING;
   const version = configurationVersion(configuration);
   writer.u8(version);
-  if (version === MACHINES_VERSION) {
-    const { nextShard, machines = [] } = configuration;
+  if (version === MACHINES_VERSION || version === DELETED_NAMES_VERSION) {
+    const { nextShard, machines = [], deletedNames } = configuration;
     if (nextShard === undefined) throw badFrame('named machines without the number of the next shard');
     writeConfiguration(writer, withoutMachines(configuration));
     MACHINES.write(writer, { nextShard, machines });
+    if (deletedNames !== undefined) DELETED_NAMES.write(writer, deletedNames);
     return;
   }
   if (version === FOLLOWING_VERSION) {
@@ -205,12 +215,13 @@ function writeConfiguration(writer: ByteWriter, configuration: Configuration): v
  */
 function readConfiguration(reader: ByteReader, mayBeEmpty: boolean): Configuration {
   const version = reader.u8();
-  if (version < MACHINES_VERSION || version > FOLLOWING_VERSION)
+  if (version < MACHINES_VERSION || version > DELETED_NAMES_VERSION)
     return readWithoutMachines(reader, version, mayBeEmpty);
   const configuration = readWithoutMachines(reader, reader.u8(), false);
   if (version === FOLLOWING_VERSION) return { ...configuration, followedIndex: reader.u64() };
   const { nextShard, machines } = MACHINES.read(reader);
-  return { ...configuration, ...(machines.length > 0 && { machines }), nextShard };
+  const deleted = version === DELETED_NAMES_VERSION && { deletedNames: DELETED_NAMES.read(reader) };
+  return { ...configuration, ...(machines.length > 0 && { machines }), ...deleted, nextShard };
 }
 
 function readWithoutMachines(reader: ByteReader, version: number, mayBeEmpty: boolean): Configuration {
@@ -296,6 +307,6 @@ export const CHANGE: Codec<MembershipChange> = union(CHANGE_KIND, {
   }),
   archive: struct({ archive: ARCHIVE }),
   createMachine: struct({ name: MACHINE_NAME, shards: u8, quotaBytes: QUOTA }),
-  deleteMachine: struct({ name: MACHINE_NAME, firstShard: u32 }),
+  deleteMachine: struct({ name: MACHINE_NAME }),
   machineQuota: struct({ name: MACHINE_NAME, quotaBytes: nullable(u64) }),
 });

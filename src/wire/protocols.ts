@@ -58,7 +58,7 @@ export const SINCE: {
     pinnedChunks: 19,
   },
   changes: { archive: 19, createMachine: 20, deleteMachine: 20, machineQuota: 20 },
-  configurationVersions: { 4: 19, 5: 19, 6: 20, 7: 20 },
+  configurationVersions: { 4: 19, 5: 19, 6: 20, 7: 20, 8: 20 },
   errors: {
     EARLIER_FAILED: 19,
     STORE_FAILED: 19,

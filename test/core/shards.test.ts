@@ -10,6 +10,7 @@ import { CONFIGURATION } from '../../src/wire/configuration.ts';
 const scribe = (name: string) => ({ scribeId: name, storageUuid: name.repeat(32), address: `${name}:1` });
 const voters = (names: string) => ({ scribes: [...names].map(scribe) });
 const create = (name: string, shards: number): MembershipChange => ({ kind: 'createMachine', name, shards });
+const remove = (name: string): MembershipChange => ({ kind: 'deleteMachine', name });
 
 function applying(configuration: Configuration, ...changes: readonly MembershipChange[]): Configuration {
   return changes.reduce((before, change) => {
@@ -54,22 +55,38 @@ describe('the list of named machines', () => {
 
   test('allows a deletion or a quota while the voters change, but no creation', () => {
     assert.match(outcomeOf(JOINING, create('mail', 1)), /under way/);
-    const changed = applying(
-      JOINING,
-      { kind: 'deleteMachine', name: 'billing', firstShard: 1 },
-      { kind: 'machineQuota', name: 'seats', quotaBytes: 5 },
-    );
-    assert.deepEqual(changed, { ...JOINING, machines: [{ ...TWO.machines![1], quotaBytes: 5 }] });
+    const changed = applying(JOINING, remove('billing'), { kind: 'machineQuota', name: 'seats', quotaBytes: 5 });
+    assert.deepEqual(changed, {
+      ...JOINING,
+      machines: [{ ...TWO.machines![1], quotaBytes: 5 }],
+      deletedNames: ['billing'],
+    });
   });
 
-  test('never reuses a number, so a repeated deletion spares a new machine with the same name', () => {
-    const deletion = { kind: 'deleteMachine', name: 'seats', firstShard: 2 } as const;
-    const again = applying(TWO, deletion, create('seats', 1));
+  test('never reuses a number, and takes a repeated deletion as done', () => {
+    const deletion = remove('seats');
+    const again = applying(TWO, deletion, create('mail', 1));
     assert.deepEqual(
       [1, 2, 3, 4, 5].map((shard) => isDeletedShard(again, shard)),
       [false, true, true, false, false],
     );
     assert.equal(outcomeOf(again, deletion), 'same');
+  });
+
+  test('refuses the name of a deleted machine with any number of shards, even when no machine is left', () => {
+    const none = applying(TWO, remove('seats'), remove('billing'));
+    for (const change of [create('seats', 2), create('seats', 1), create('billing', 1)])
+      assert.match(outcomeOf(none, change), /was deleted, and its name cannot be used again.*choose another name/);
+  });
+
+  test('refuses a creation once deleted names have filled it, but forgets no name and allows a deletion', () => {
+    const nameOf = (count: number): string => String(count).padStart(64, 'm');
+    let full = TWO;
+    for (let count = 0; count < 1000 && outcomeOf(full, create(nameOf(count), 1)) === 'append'; count++)
+      full = applying(full, create(nameOf(count), 1), remove(nameOf(count)));
+    assert.match(outcomeOf(full, create(nameOf(1000), 1)), /8\d\d names of deleted machines.*no room/);
+    const stored = CONFIGURATION.decode(CONFIGURATION.encode(applying(full, remove('seats'))));
+    assert.match(outcomeOf(stored, create(nameOf(0), 1)), /was deleted/);
   });
 
   test('survives every step of every other change', () => {
@@ -86,20 +103,22 @@ describe('the list of named machines', () => {
       { kind: 'archive', archive: { url: '/other' } },
       { kind: 'archive', archive: null },
     ];
-    let configuration = TWO;
-    const steps = [applying(JOINING, { kind: 'remove', scribeId: 'd' })];
+    let configuration = applying(TWO, create('mail', 1), remove('mail'));
+    const steps = [applying(configuration, { kind: 'add', member: scribe('d') }, { kind: 'remove', scribeId: 'd' })];
     for (const change of changes)
       for (let next: Configuration | null = applying(configuration, change); next; next = nextStep(next, () => true)) {
         configuration = next;
         steps.push(next, withoutArchive(next), CONFIGURATION.decode(CONFIGURATION.encode(next)));
       }
-    for (const step of steps) assert.deepEqual(machineFieldsOf(step), { machines: TWO.machines, nextShard: 4 });
+    for (const step of steps)
+      assert.deepEqual(machineFieldsOf(step), { machines: TWO.machines, deletedNames: ['mail'], nextShard: 5 });
   });
 
   test('is refused on the wire if its numbers or names clash', () => {
     const [billing, seats] = TWO.machines as [NamedMachine, NamedMachine];
     const wrong: readonly Partial<Configuration>[] = [
       { nextShard: 3 },
+      { deletedNames: [] },
       { nextShard: 2 ** 20 },
       { machines: [seats, billing] },
       { machines: [{ ...billing, firstShard: 0 }] },

@@ -136,7 +136,11 @@ export const BATCHES = {
     ],
     nextShard: 12,
   }),
-  'configuration-machines-deleted': encodeConfigurationBatch(place(9, 57), { ...configuration, nextShard: 12 }),
+  'configuration-machines-deleted': encodeConfigurationBatch(place(9, 57), {
+    ...configuration,
+    deletedNames: ['billing', 'seats'],
+    nextShard: 12,
+  }),
   'configuration-following': encodeConfigurationBatch(place(9, 58), {
     ...configuration,
     target: { scribes: changed },
@@ -350,7 +354,7 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
   'changeMembers-archive': { kind: 'archive', archive },
   'changeMembers-archive-off': { kind: 'archive', archive: null },
   'changeMembers-create-machine': { kind: 'createMachine', name: 'seats', shards: 8, quotaBytes: 2 ** 33 },
-  'changeMembers-delete-machine': { kind: 'deleteMachine', name: 'seats', firstShard: 4 },
+  'changeMembers-delete-machine': { kind: 'deleteMachine', name: 'seats' },
   'changeMembers-machine-quota': { kind: 'machineQuota', name: 'seats', quotaBytes: null },
   'changeMembers-quorums': { kind: 'quorums', quorums },
 };

@@ -6,8 +6,8 @@
  * thread that has the process's port and its worker of shard 0. It learns from shard 0 which numbers the shards have,
  * creates the machines that the cluster lacks, and keeps one thread running for each shard.
  *
- * It never deletes a machine, and never creates a machine that it has seen before. A machine that is deleted while this
- * process runs thus stays deleted.
+ * It never deletes a machine. If a machine was deleted, before or after this process has started, its calls are refused
+ * and an alarm is raised. The other machines are served all the same.
  *
  * This class does not depend on `startNode`. To use it:
  *
@@ -35,7 +35,7 @@ import { Semaphore } from '../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import type { Logger } from '../../base/log.ts';
-import { isDeletedShard, labelOf, machineNamed } from '../../core/shards.ts';
+import { isDeletedShard, labelOf, machineNamed, NAME_USED_UP } from '../../core/shards.ts';
 import type { NamedMachine } from '../../core/types.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import type { FoundScribe } from '../../net/rpc/status-queries.ts';
@@ -92,6 +92,8 @@ interface Progress {
   /** Set if this process will never serve the machine, or never again. */
   end: ScriptoriumError | null;
 }
+
+const awaitsCreation = ({ firstShard, end }: Progress): boolean => firstShard === null && end === null;
 
 const positionsOf = ({ shards, only }: ServedMachine): readonly number[] =>
   only ?? Array.from({ length: shards }, (_, position) => position);
@@ -174,7 +176,7 @@ export class ServedMachines {
    */
   whyNotReady(): string | null {
     if (this.refusal !== null) return this.refusal.message;
-    const absent = this.#machines.find(({ firstShard, isPostponed }) => firstShard === null && !isPostponed);
+    const absent = this.#machines.find((progress) => awaitsCreation(progress) && !progress.isPostponed);
     if (absent !== undefined) return `the machine ${absent.wanted.name} is not ready: ${absent.whyAbsent}`;
     const late = this.#served.find(({ thread }) => !thread.hasSettled);
     return late === undefined ? null : `the shard ${late.label} is not ready: ${late.thread.notReady}`;
@@ -286,7 +288,7 @@ export class ServedMachines {
   /** Creates the machines that the cluster lacks. Other nodes may do the same, because a repeat changes nothing. */
   async #createMissing(): Promise<void> {
     const { signal } = this.#stopping;
-    const isMissing = ({ firstShard }: Progress): boolean => firstShard === null && !signal.aborted;
+    const isMissing = (progress: Progress): boolean => awaitsCreation(progress) && !signal.aborted;
     for (const progress of this.#machines) if (isMissing(progress)) this.#wait(progress, 'it is being created');
     while (this.#machines.some(isMissing)) {
       for (const progress of this.#machines) if (isMissing(progress)) await this.#create(progress);
@@ -299,13 +301,14 @@ export class ServedMachines {
     const { name, shards, quotaBytes } = progress.wanted;
     const contacts = { clusterId: place.clusterId, security: worker.security, scribes: this.#scribes, workers: [] };
     const options = { deadlineMillis: CREATION_MILLIS.attempt };
-    const isOver = (): boolean => progress.firstShard !== null || this.#stopping.signal.aborted;
+    const isOver = (): boolean => !awaitsCreation(progress) || this.#stopping.signal.aborted;
     try {
       const machine = await createMachine(contacts, { name, shards, quotaBytes }, options);
       if (!isOver()) this.#found(progress, machine);
     } catch (cause) {
-      // If another node has just created the machine with another number of shards, the next listing shows that.
       const isRefused = isScriptoriumError(cause) && cause.code === 'CHANGE_REFUSED';
+      if (isRefused && cause.message.includes(NAME_USED_UP) && !isOver()) return this.#deleted(progress);
+      // If another node has just created the machine with another number of shards, the next listing shows that.
       if (isRefused) await setTimeout(LOOK_MILLIS.later, null, { signal: this.#stopping.signal }).catch(() => {});
       if (isOver()) return;
       progress.isPostponed ||= isRefused;
@@ -374,11 +377,12 @@ export class ServedMachines {
 
   #deleted(progress: Progress): void {
     const message =
-      `the machine ${progress.wanted.name} was deleted; take it out of this process's options, ` +
-      'because the next start would create it again, empty';
+      `the machine ${progress.wanted.name} ${NAME_USED_UP}; take it out of this process's options, ` +
+      'or give it another name there to create an empty machine';
     for (const thread of progress.threads.values()) this.#leaving.push(thread.stop(false));
     progress.threads.clear();
     this.#end(progress, new ScriptoriumError('CLOSED', message));
+    announceChange();
   }
 
   #end(progress: Progress, error: ScriptoriumError): void {

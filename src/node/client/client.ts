@@ -346,8 +346,7 @@ export class Client implements LogService {
    * workers that serve that shard. Pass the result, or one of its shards, to `machineClient` or to `NamedLogs`.
    *
    * The shards close together with this client, so do not close them yourself. Asking again for the same machine gives
-   * the same shards. Once the machine is deleted, calls to its shards reject with NO_SUCH_MACHINE, even if a new machine
-   * gets its name.
+   * the same shards. Once the machine is deleted, calls to its shards reject with NO_SUCH_MACHINE.
    * @example
    * const seats = await client.machine('seats');
    * await seats.shard('acme').propose(Buffer.from('add 5'));

@@ -46,7 +46,7 @@ const committedIn = ({ commitIndex, configuration, listing }: WorkerStatus): Ind
 
 export class Machines<Service> {
   readonly #first: FirstShard<Service>;
-  /** The machines that were asked for, by the number of their first shard. A later namesake has another number. */
+  /** The machines that were asked for, by the number of their first shard. */
   readonly #opened = new Map<number, Sharded<Service>>();
   /** The workers that the leader of shard 0 has reported last. */
   #workers: readonly string[] = [];

@@ -136,6 +136,15 @@ test('a deleted machine stays deleted while the nodes run, and its calls say so'
   assert.deepEqual(await names(), ['news']);
 });
 
+test('a node that starts with a deleted machine does not create it again, and serves its other machines', async () => {
+  const node = await restart(1, { machines: MACHINES });
+  await assert.rejects(counts(1), { code: 'CLOSED', message: /seats was deleted.*another name/ });
+  await node.ready(LONG);
+  await until('the alarm', () => node.alarms.find(({ code }) => code === 'unserved-machine'));
+  await announce(node, 'replay');
+  assert.deepEqual(await names(), ['news']);
+});
+
 test('with TLS, two nodes create and serve a named machine, and an operator deletes it', async (context) => {
   await stopAll();
   const secret = '4f1c9a7be2d05836'.repeat(4);

@@ -97,12 +97,13 @@ test('a client of a machine whose shards are served by different processes', asy
     await assert.rejects(other.machine('seats'), { code: 'CLOSED' });
   });
 
-  await context.test('learns that the machine was deleted, and does not take a namesake for it', async () => {
-    await client.changeMembers({ kind: 'deleteMachine', name: 'seats', firstShard: 1 }, PATIENT);
-    await client.changeMembers({ kind: 'createMachine', name: 'seats', shards: 1 }, PATIENT);
+  await context.test('learns that the machine was deleted, and cannot create it again', async () => {
+    await client.changeMembers({ kind: 'deleteMachine', name: 'seats' }, PATIENT);
+    const refused = { code: 'CHANGE_REFUSED', outcome: 'not-executed', message: /choose another name/ };
+    await assert.rejects(client.changeMembers({ kind: 'createMachine', name: 'seats', shards: 1 }, PATIENT), refused);
     await rig.workers.get('w1-1')!.kill();
     const deleted = { code: 'NO_SUCH_MACHINE', outcome: 'not-executed', message: /seats was deleted/ };
     for (const shard of shards.shards) await assert.rejects(shard.read(Buffer.of(0), PATIENT), deleted);
-    assert.equal((await client.machine('seats', PATIENT)).shards.length, 1);
+    await assert.rejects(client.machine('seats', PATIENT), { code: 'NO_SUCH_MACHINE' });
   });
 });

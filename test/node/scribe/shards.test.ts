@@ -111,7 +111,7 @@ test('three scribes keep a log for each shard', async (context) => {
     mkdirSync(folderOf(1));
     assert.equal((await startScribe(0)).status().shards, undefined);
     await until('the removal of the leftovers', async () => !existsSync(folderOf(1)) || undefined);
-    const { firstShard } = await rig.createMachine('seats');
+    const { firstShard } = await rig.createMachine('seats-2');
     await startWorker(firstShard);
     assert.equal(await command(firstShard, 'e'), 'e');
   });

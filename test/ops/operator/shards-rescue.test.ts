@@ -166,6 +166,11 @@ test('the archive of shard 0 applies to all shards, and a restore brings all bac
     rig.file = (await restore('lacking', { withoutShards: ['seats/0'] })).cluster;
     assert.deepEqual(await recordsIn(rig, rig.pathOf('lacking')), [['new'], ['first in 2', 'late', 'new']]);
   });
+  await context.test('the restored cluster refuses the name of a deleted machine', async () => {
+    await rig.startScribe(0, { directory: rig.pathOf('lacking') });
+    await startWorker(rig, 0);
+    await assert.rejects(createMachine(contactsOf(rig), { name: 'trial', shards: 1 }, PATIENT), /trial was deleted/);
+  });
 });
 
 test('a recovery from a lost quorum keeps every shard', async (context) => {

@@ -126,7 +126,7 @@ async function demandGone({ world, cluster }: Scene, { shard }: Cluster): Promis
 /**
  * The life of two machines beside shard 0. They are created while one disk is full, and another scribe crashes between
  * the first two records of a log. All three shards then serve through crashes, pauses and power cuts. One machine is
- * deleted while a scribe is down, and is created again.
+ * deleted while a scribe is down, and another machine is created.
  */
 export async function shards(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 0 }, 1);
@@ -174,7 +174,7 @@ export async function shards(world: World): Promise<void> {
   cutPower(stage, all);
   await demandGone(stage, ledger);
   cutPower(stage, [cluster, logs]);
-  const successor = await startLedger(await createShard(stage, 'ledger'));
+  const successor = await startLedger(await createShard(stage, 'sequel'));
   const [lines] = await Promise.all([successor.check(), workload.check(), third.check()]);
   demand(lines.length === successor.told.length, 'deleted-shard-stays', () => `${lines.length} commands`);
   await demandReady(stage);

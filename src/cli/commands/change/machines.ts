@@ -69,7 +69,7 @@ const remove = defineCommand({
       const message = `no machine is called ${name}, so nothing was deleted; see \`machines list\``;
       throw new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });
     }
-    const again = 'a worker that is started with it creates an empty machine of that name';
+    const again = 'its name cannot be used again in this cluster';
     if (settings.json) printJson({ deleted: summaryOf(deleted) });
     else print(`deleted ${name} and its ${formatCounted(deleted.shards, 'shard')}; ${again}`);
     return EXIT.done;

@@ -65,7 +65,7 @@ export async function listMachines(
 
 /**
  * Creates a named machine, and resolves with its entry in the list once that entry is committed. If the machine exists
- * with the same number of shards, nothing changes, not even its quota.
+ * with the same number of shards, nothing changes, not even its quota. The name of a deleted machine is refused.
  *
  * Rejects with BAD_OPTION or CHANGE_REFUSED if nothing was changed. After an error with the outcome `unknown`, the
  * machine may still be created: repeat the call.
@@ -99,7 +99,7 @@ export async function deleteMachine(
   const end = endOf(options);
   const machine = machineNamed((await settledLeader(contacts, end)).status.configuration, name);
   if (machine === undefined) return null;
-  await makeChange(contacts, { kind: 'deleteMachine', name, firstShard: machine.firstShard }, end);
+  await makeChange(contacts, { kind: 'deleteMachine', name }, end);
   return machine;
 }
 
