@@ -82,15 +82,24 @@ function conditionsOf(operation: Operation): number {
   return isAppend(operation) ? basedOn | (operation.at ? AT : 0) | (operation.cursor ? CURSOR : 0) : basedOn;
 }
 
-/** Copies the records one after another into `memory`, and returns the copies. */
-function copiedInto(memory: Buffer, records: readonly Uint8Array[]): Uint8Array[] {
+/** Records that lie one after another in `memory`. `ends` has the offset at which each record ends. */
+interface CopiedRecords {
+  readonly memory: Buffer;
+  readonly ends: readonly number[];
+}
+
+function copiedInto(memory: Buffer, records: readonly Uint8Array[]): CopiedRecords {
   let end = 0;
-  return records.map((record) => {
+  const ends = records.map((record) => {
     memory.set(record, end);
     end += record.length;
-    return memory.subarray(end - record.length, end);
+    return end;
   });
+  return { memory, ends };
 }
+
+const viewsOf = ({ memory, ends }: CopiedRecords): Uint8Array[] =>
+  ends.map((end, position) => memory.subarray(position === 0 ? 0 : ends[position - 1], end));
 
 /** One call that changes a log. */
 class Change implements Waiting {
@@ -112,8 +121,11 @@ class Change implements Waiting {
   readonly fail: (error: unknown) => void;
   readonly #lane: Lane;
   #isCopied = false;
-  /** The buffer from `copiesInFlight` that holds the records, if there is one. */
-  #pooled: Buffer | null = null;
+  /**
+   * The copy of the records in a buffer from `copiesInFlight`, if there is one. It replaces the records of `operation`
+   * only in `takeBack`, because a view of a small record costs more than its copy, and few changes are sent again.
+   */
+  #pooled: CopiedRecords | null = null;
 
   constructor(lane: Lane, operation: Operation | null, fulfil: Change['fulfil'], fail: Change['fail']) {
     this.#lane = lane;
@@ -148,7 +160,7 @@ class Change implements Waiting {
 
   #succeed(value: number): void {
     this.linkedTo = null;
-    if (this.#pooled !== null) copiesInFlight.give(this.#pooled);
+    if (this.#pooled !== null) copiesInFlight.give(this.#pooled.memory);
     this.#pooled = null;
     this.fulfil(value);
   }
@@ -156,6 +168,7 @@ class Change implements Waiting {
   /** Forgets that this change was sent. Returns this change and the links that were joined to it. */
   takeBack(): Change[] {
     const changes = [this, ...(this.joined ?? [])];
+    if (this.#pooled !== null) this.operation = { ...(this.operation as Append), records: viewsOf(this.#pooled) };
     this.answer = null;
     this.joined = null;
     return changes;
@@ -170,9 +183,10 @@ class Change implements Waiting {
     this.#isCopied = true;
     const { operation } = this;
     if (isAppend(operation)) {
-      const bytes = operation.records.reduce((sum, { length }) => sum + length, 0);
-      if (this.flight !== null) this.#pooled = copiesInFlight.take(bytes);
-      const records = copiedInto(this.#pooled ?? Buffer.allocUnsafe(bytes), operation.records);
+      let { records } = operation;
+      const bytes = records.reduce((sum, { length }) => sum + length, 0);
+      if (this.flight === null) records = viewsOf(copiedInto(Buffer.allocUnsafe(bytes), records));
+      else this.#pooled = copiedInto(copiesInFlight.take(bytes), records);
       this.operation = { ...operation, records, cursor: operation.cursor && { ...operation.cursor } };
     } else if (operation?.kind === TIER_OPERATION.setRetention)
       this.operation = { ...operation, retention: { ...operation.retention } };
