@@ -40,8 +40,8 @@ import type { NamedMachine } from '../../core/types.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import type { FoundScribe } from '../../net/rpc/status-queries.ts';
 import type { SharedPort } from '../../net/shared-port.ts';
-import { clusterIn } from '../../net/status/shard-reports.ts';
-import type { IndexedConfiguration, ScribeStatus } from '../../net/status/status.ts';
+import { listingIn } from '../../net/status/shard-reports.ts';
+import type { IndexedConfiguration } from '../../net/status/status.ts';
 import { noteServedShards } from '../../node/machine/memory/memory-gauge.ts';
 import { limitBytes } from '../../node/machine/memory/process-memory.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
@@ -97,13 +97,6 @@ const awaitsCreation = ({ firstShard, end }: Progress): boolean => firstShard ==
 
 const positionsOf = ({ shards, only }: ServedMachine): readonly number[] =>
   only ?? Array.from({ length: shards }, (_, position) => position);
-
-function listingIn(status: ScribeStatus): Listing[] {
-  const { configuration, commitIndex } = status;
-  const cluster = clusterIn(status);
-  if (cluster !== null) return [{ ...cluster.voters, index: cluster.index, machines: cluster.machines }];
-  return configuration.index > 0 && configuration.index <= commitIndex ? [configuration] : [];
-}
 
 function isMajorityOf({ scribes: voters }: Listing, answers: readonly FoundScribe[]): boolean {
   const heard = voters.filter(({ storageUuid }) => answers.some(({ status }) => status.storageUuid === storageUuid));
@@ -251,7 +244,7 @@ export class ServedMachines {
       if (isCurrent && own !== undefined) this.#listed({ ...own.configuration, index: own.id.index });
       else if (systemClock.now() >= askAt || (worker.isDormant && this.#listedIndex === 0)) {
         const answers = await peers.scribes(this.#scribes).catch(() => []);
-        const [newest] = answers.flatMap(({ status }) => listingIn(status)).sort((a, b) => b.index - a.index);
+        const [newest] = answers.flatMap(({ status }) => listingIn(status) ?? []).sort((a, b) => b.index - a.index);
         if (newest !== undefined && newest.index > this.#listedIndex) this.#noteVoters(newest);
         // A single scribe may have been down, and so may not know of a deletion or a creation yet.
         if (newest !== undefined && isMajorityOf(newest, answers)) this.#listed(newest);
