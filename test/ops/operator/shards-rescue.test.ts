@@ -1,4 +1,5 @@
 /** Tests that the archive, a restore and a recovery keep every shard, on real servers with a machine of two shards. */
+
 import assert from 'node:assert/strict';
 import { readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,6 +15,7 @@ import { archiveOfShard, deletedShardsIn, pruneDeletedShard } from '../../../src
 import { withArchive } from '../../../src/ops/operator/archive/open.ts';
 import { type RestoreOptions, restoreFromArchive } from '../../../src/ops/operator/archive/restore.ts';
 import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
+import { withDirectoryHistory } from '../../../src/ops/operator/control/log-source.ts';
 import { createMachine, deleteMachine } from '../../../src/ops/operator/control/machines.ts';
 import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
 import { createCluster } from '../../../src/ops/operator/files/cluster-file.ts';
@@ -133,6 +135,17 @@ test('the archive of shard 0 applies to all shards, and a restore brings all bac
     );
   });
   await rig.stopAll();
+  await context.test('`replay --dir` finds a shard by its name', async () => {
+    const flags = ['--dir', rig.pathOf('s0'), '--allow-buffered', '--machine', 'scriptorium/logs', '--json'];
+    const { code, stdout, stderr } = await scriptorium('replay', ...flags, '--shard', 'seats/1');
+    assert.equal(code, 0, stderr);
+    assert.ok(JSON.parse(stdout).commands > 0);
+    assert.doesNotMatch(stderr, /only shard 0/);
+    await assert.rejects(
+      withDirectoryHistory(rig.pathOf('s0'), true, async () => {}, 'trial'),
+      /no shard trial/,
+    );
+  });
   const restore = (name: string, options: RestoreOptions, cluster = createCluster(scribes)) =>
     withArchive({ url }, (archive) =>
       restoreFromArchive(archive, cluster, [{ scribeId: 's0', directory: rig.pathOf(name) }], {

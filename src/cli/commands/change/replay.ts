@@ -77,8 +77,6 @@ export const replay = defineCommand({
     if (machine === undefined) throw badOption('--machine is needed');
     if ([dir, isClusterGiven(settings), from].filter(Boolean).length !== 1)
       throw badOption('give exactly one of --dir, --peers, --cluster and --from');
-    if (settings.shard !== undefined && dir !== undefined)
-      throw badOption('--dir reads only shard 0; with --shard, give --peers, --cluster or --from');
     if (settings.until !== undefined && from === undefined) throw badOption('--until requires --from');
     if (settings.baselineSettings !== undefined && baseline === undefined)
       throw badOption('--baseline-settings needs --baseline');
@@ -103,7 +101,7 @@ async function withHistory(
 ): Promise<Replay> {
   const { dir, from: url, archiveKey: keyFile } = settings;
   const progress = stepProgress();
-  if (dir !== undefined) return await withDirectoryHistory(dir, settings.allowBuffered, use);
+  if (dir !== undefined) return await withDirectoryHistory(dir, settings.allowBuffered, use, settings.shard);
   if (url !== undefined)
     return await withArchive({ url, keyFile }, async (first) => {
       const archive =

@@ -15,21 +15,25 @@ import { type ArchivedHistory, historyOfOneCode } from '../archive/history.ts';
 import { openArchive } from '../archive/open.ts';
 import { OfflineJournal } from '../offline/offline-journal.ts';
 import { StoppedScribe } from '../offline/stopped-scribe.ts';
+import { SurvivingLog } from '../offline/surviving-log.ts';
 import type { History } from './history.ts';
+import { oneShardNamed } from './shard-contacts.ts';
 
 const READ_BYTES = 1024 * 1024;
 
 /**
  * Calls `use` with the history in a stopped scribe's directory. The last entries may not have been committed. Rejects
  * with CORRUPT if the start of the log was dropped and the snapshot cannot be read.
+ * @param shard - The name of a shard, such as `seats/3`. The default is shard 0.
  */
 export const withDirectoryHistory = <T>(
   directory: string,
   allowBuffered: boolean,
   use: (history: History) => Promise<T>,
+  shard?: string,
 ): Promise<T> =>
   OfflineJournal.withAll([directory], allowBuffered, async ([opened]) => {
-    const scribe = await StoppedScribe.of(opened!);
+    const scribe = await StoppedScribe.of(shard === undefined ? opened! : await shardIn(opened!, shard));
     const { logStart } = scribe.log;
     if (logStart.index === 0) return await use({ start: null, batches: () => readEntries(scribe, 0) });
     const start = scribe.snapshots.find(({ snapshot }) => snapshot.id.index >= logStart.index);
@@ -37,6 +41,15 @@ export const withDirectoryHistory = <T>(
       throw new ScriptoriumError('CORRUPT', `the snapshot up to entry ${logStart.index} is damaged in ${directory}`);
     return await use({ start, batches: () => readEntries(scribe, start.snapshot.id.index) });
   });
+
+/** Finds a shard's log by the newest list of machines in `first`, which is the log of shard 0. */
+async function shardIn(first: OfflineJournal, name: string): Promise<OfflineJournal> {
+  const list = await new SurvivingLog(await StoppedScribe.of(first), []).configuration();
+  const found = list && oneShardNamed(list, name);
+  if (found !== undefined && first.journal.sublogs().includes(found.shard)) return first.forShard(found.shard);
+  const message = `no log of the shard ${name} was found in ${first.directory}; give the directory of another scribe`;
+  throw new ScriptoriumError('BAD_OPTION', message);
+}
 
 async function* readEntries(scribe: StoppedScribe, after: number): AsyncGenerator<Batch, void> {
   for (let next = after + 1; next <= scribe.log.tail.index; )
