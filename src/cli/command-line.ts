@@ -12,12 +12,11 @@
  *
  * Commands only check options and print results. The work itself is done by src/ops, src/tools and the servers.
  */
-import { aimedAt } from '../base/alarms/shard-advice.ts';
 import { isScriptoriumError } from '../base/errors.ts';
 import { type Command, EXIT, exitCodeOf } from './command.ts';
 import { loadCommands } from './commands/index.ts';
 import { allowHeapGrowth } from './heap-growth.ts';
-import { note, print, printWithoutWaiting } from './output.ts';
+import { aimNotesAt, note, print, printWithoutWaiting } from './output.ts';
 import { parseCommandLine } from './program.ts';
 
 /**
@@ -58,19 +57,18 @@ export async function runCommandLine(args: readonly string[], environment: NodeJ
   watchOutput();
   setTimeout(allowHeapGrowth, STARTING_MILLIS).unref();
   const commands = await commandsFor(args, environment);
-  let shard: string | undefined;
   try {
     const parsed = parseCommandLine(commands, args, environment);
     if ('text' in parsed) {
       print(parsed.text);
       return parsed.exitCode;
     }
-    if (typeof parsed.settings.shard === 'string') shard = parsed.settings.shard;
+    if (typeof parsed.settings.shard === 'string') aimNotesAt(parsed.settings.shard);
     if (parsed.command.isServer === true) printWithoutWaiting();
     return await parsed.command.run(parsed.settings);
   } catch (error) {
     if (isScriptoriumError(error)) {
-      note(`scriptorium: ${error.code}: ${aimedAt(shard, error.message)}`);
+      note(`scriptorium: ${error.code}: ${error.message}`);
       return exitCodeOf(error.code);
     }
     note(`scriptorium: bug: ${error instanceof Error ? error.stack : error}`);

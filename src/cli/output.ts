@@ -1,6 +1,7 @@
 /** Prints the output of commands. Results go to standard output; progress and warnings go to standard error. */
 
 import type { Writable } from 'node:stream';
+import { aimedAt } from '../base/alarms/shard-advice.ts';
 import { lineOutput } from '../base/line-output.ts';
 
 export { formatBytes, formatCount, formatFailures, formatMicros } from '../base/format.ts';
@@ -48,9 +49,16 @@ export function printWithoutWaiting(): void {
 
 export const printJson = (value: unknown): void => print(JSON.stringify(value));
 
+let notedShard: string | undefined;
+
+/** Gives `--shard label` to the commands that all later notes recommend. */
+export function aimNotesAt(label: string): void {
+  notedShard = label;
+}
+
 /** Prints progress or a warning on standard error. */
 export const note = (text: string): void => {
-  process.stderr.write(`${text}\n`);
+  process.stderr.write(`${aimedAt(notedShard, text)}\n`);
 };
 
 /**

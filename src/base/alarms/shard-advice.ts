@@ -18,6 +18,10 @@ export function aimedAt(label: string | undefined, text: string): string {
   );
 }
 
+/** Applies `aimedAt` to the message of an error with this code. The text that a state machine has thrown stays as it is. */
+export const errorAimedAt = (label: string | undefined, code: unknown, message: string): string =>
+  code === 'COMMAND_FAILED' ? message : aimedAt(label, message);
+
 /** Applies `aimedAt` to all texts of an alarm. */
 export const alarmAimedAt = (label: string | undefined, alarm: Alarm): Alarm => ({
   ...alarm,

@@ -1,11 +1,13 @@
 /** The application's handle on one shard. It outlives the shard's threads, and calls each through a channel of its own. */
+
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { MachineType } from '../../apps/typed/client/machine-client.ts';
 import { shown } from '../../base/alarms/alarms.ts';
+import { errorAimedAt } from '../../base/alarms/shard-advice.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import type { CallOptions } from '../../node/client/log-service.ts';
-import { decodeError } from '../channel/errors.ts';
+import { decodeError, type EncodedError } from '../channel/errors.ts';
 import { type Frame, isFrame } from '../channel/frames.ts';
 import type { Answer } from '../channel/messages.ts';
 import { EMPTY_VIEW } from '../channel/view.ts';
@@ -85,8 +87,14 @@ export class EmbeddedShard<Of extends MachineType = MachineType> extends Machine
   readonly #answered = (message: Frame | Answer): void => {
     const { caller } = this.#parts.thread;
     if (isFrame(message)) caller.receiveFrame(message);
-    else caller.receive(message);
+    else caller.receive(message.kind === 'error' ? { ...message, error: this.#aimed(message.error) } : message);
   };
+
+  /** Points the advice in an error at this shard. The stack repeats the message, and is what Node.js prints. */
+  #aimed(error: EncodedError): EncodedError {
+    const aim = (text: string): string => errorAimedAt(this.label, error.fields.code, text);
+    return { ...error, message: aim(error.message), stack: error.stack && aim(error.stack) };
+  }
 
   /** Takes the last answers of a thread that has ended, and makes further calls wait. */
   #disconnect(why: string): void {

@@ -9,7 +9,7 @@ import { setTimeout } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { type Alarms, shown } from '../../base/alarms/alarms.ts';
 import { FAILED_SHARD_WORKER, RECURRING_MILLIS } from '../../base/alarms/kinds.ts';
-import { alarmAimedAt } from '../../base/alarms/shard-advice.ts';
+import { aimedAt, alarmAimedAt } from '../../base/alarms/shard-advice.ts';
 import { announceChange } from '../../base/changes.ts';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import type { Semaphore } from '../../base/concurrency.ts';
@@ -199,7 +199,8 @@ export class ShardThread {
     const alarms = view.alarms.map((alarm) =>
       alarmAimedAt(label, { ...alarm, subject: `${alarm.subject} (${label})` }),
     );
-    this.view = { ...view, alarms };
+    const code = view.code && { ...view.code, reason: view.code.reason && aimedAt(label, view.code.reason) };
+    this.view = { ...view, alarms, code };
     this.#options.tell({ kind: 'view', view: this.view });
     announceChange();
   }

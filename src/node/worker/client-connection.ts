@@ -3,6 +3,7 @@
  * does not use the bytes of a request after the message handler has returned, so the link may reuse their buffer.
  */
 
+import { errorAimedAt } from '../../base/alarms/shard-advice.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { isEncodedSettings } from '../../base/machine-settings.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
@@ -57,6 +58,8 @@ const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set([
 
 /** The operations of the worker that a client connection calls to serve requests. */
 export interface ClientBackend {
+  /** The name of the worker's shard, such as `seats/3`; undefined for shard 0. */
+  readonly shardLabel?: string | undefined;
   leaderAddress(): string | null;
   /** Returns an open connection to the leader at this address; null if there is none, or if this worker leads. */
   relayTo?(leader: string): Connection | null;
@@ -124,7 +127,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     const typed = isScriptoriumError(error)
       ? error
       : new ScriptoriumError('COMMAND_FAILED', String(error), { outcome: 'unknown' });
-    const { code, outcome, message } = typed;
+    const { code, outcome } = typed;
+    const message = errorAimedAt(backend.shardLabel, code, typed.message);
     const thrownCode = code === 'COMMAND_FAILED' ? codeOfThrown(typed.cause) : undefined;
     const leader = backend.leaderAddress();
     answer({

@@ -367,6 +367,7 @@ export class WorkerIncarnation {
 
   #backend(): ClientBackend {
     return {
+      shardLabel: this.#options.shardLabel,
       leaderAddress: () => this.#driver?.core.leader?.identity.address ?? null,
       relayTo: (named) => {
         const leader = this.#driver?.otherLeader?.identity.address;
