@@ -1,10 +1,14 @@
 /** Runs named machines with `node --serve` and `worker --serve`, and operates their shards from the command line. */
+
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { loadCommands } from '../../src/cli/commands/index.ts';
 import { serveOption } from '../../src/cli/options/serve.ts';
+import { parseCommandLine } from '../../src/cli/program.ts';
+import { withLogs } from '../../src/cli/services/logs/reach-logs.ts';
 import { Client, deleteMachine, listMachines, shardOf } from '../../src/index.ts';
 import { NamedLogs } from '../../src/logs.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
@@ -122,6 +126,11 @@ test('the command line serves, shows and changes the shards of a named machine',
     assert.match(await run('rollback', '1', '--shard', 'seats', '--dry-run'), /^seats\/1: would roll back/);
   });
 
+  await context.test('a note recommends a command for the same shard', async () => {
+    const { stderr } = await scriptorium('timers', 'retry', '--all', '--shard', 'seats/1', ...cluster);
+    assert.match(stderr, /run `timers failed --shard seats\/1`/);
+  });
+
   await context.test('a worker with another number of shards exits', async () => {
     const printed = await fail('worker', '--id', 'x', '--listen', other, ...SLOW_ELECTIONS, ...serve('shards=3'));
     assert.match(printed, /BAD_OPTION: the machine seats was created with shards: 2/);
@@ -169,6 +178,22 @@ test("a machine that runs only on a worker which lacks shard 0's machine", async
     assert.notEqual(shardOf('a', 2), shardOf('d', 2));
     for (const name of ['a', 'd'])
       assert.equal(await succeed('log', 'read', name, '--shard', 'logs', ...cluster), `${node}\n${apart}\n`);
+  });
+
+  await context.test('is awaited by `log` while its shards elect their leaders', async ({ mock }) => {
+    const found = await new ClusterWatch().poll({ scribes: [node], workers: [] });
+    const shards = found.shards!.map(({ status, ...shard }) => {
+      const workers = status.workers.map((worker) => ({ ...worker, role: 'candidate' as const, leader: null }));
+      return { ...shard, status: { ...status, workers } };
+    });
+    mock.method(ClusterWatch.prototype, 'poll', async () => ({ ...found, shards }), { times: 1 });
+    const parsed = parseCommandLine(await loadCommands('log'), ['log', 'list', '--shard', 'logs', ...cluster], {});
+    assert.ok('settings' in parsed);
+    const names: string[] = [];
+    await withLogs(parsed.settings as Parameters<typeof withLogs>[0], async (logs) => {
+      for await (const name of logs.list()) names.push(name);
+    });
+    assert.deepEqual(names, ['a', 'd']);
   });
 
   await context.test('is named in the command that an error advises', async () => {

@@ -61,17 +61,25 @@ export async function connectTo(settings: Settings<typeof shardContacts>, refusa
 /**
  * Returns a client for shard 0 if `name` is a machine that spreads its logs over several shards by their names.
  * Otherwise returns null. The logs of a typed machine are not spread: each shard has the events that it has emitted.
+ * Waits until one of the shards has a leader, and rejects with NO_LEADER after `DEADLINE_MILLIS`.
  */
 async function connectIfSpread(settings: Settings<typeof shardContacts>, name: string): Promise<Client | null> {
   if (name.includes('/')) return null;
   const { contacts } = await contactsIn(settings);
-  const { shards = [] } = await new ClusterWatch().poll(contacts);
-  const own = shards.filter(({ machine }) => machine === name);
-  const workers = own.flatMap(({ status }) => status.workers).filter(({ machine }) => machine === NAMED_LOGS.name);
-  if (own.length < 2 || workers.length === 0) return null;
-  const addresses = new Set(workers.flatMap(({ leader }) => leader?.address ?? []));
-  if (addresses.size === 0) throw noLeader();
-  return await Client.connect({ workers: [...addresses], tls: contacts.access?.security });
+  const watch = new ClusterWatch();
+  for (const end = systemClock.now() + DEADLINE_MILLIS; systemClock.now() < end; await pause(RETRY_MILLIS)) {
+    const found = await watch.poll(contacts);
+    assertReached(found);
+    const own = (found.shards ?? []).filter(({ machine }) => machine === name);
+    if (own.length < 2) return null;
+    // Only a leader's own answer counts, because the other workers may still name a leader that has crashed.
+    const leaders = own.flatMap(({ status }) => leaderAmong(status.workers) ?? []);
+    if (leaders.some(({ machine }) => machine !== NAMED_LOGS.name)) return null;
+    const known = leaders.flatMap(({ leader, workers }) => (leader === null ? [] : [leader, ...workers]));
+    const workers = [...new Set(known.map(({ address }) => address))];
+    if (workers.length > 0) return await Client.connect({ workers, tls: contacts.access?.security });
+  }
+  throw noLeader();
 }
 
 /**
