@@ -131,7 +131,7 @@ export {
   type RestoredFrom,
   readClusterFile,
 } from './ops/operator/files/cluster-file.ts';
-export { planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
+export { type MachineRollback, planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
 export { type ClusterPeers, type StartWorkerOptions, startWorker } from './start-worker.ts';
 export type { Settings } from './wire/client-protocol.ts';
 export type { Chunk, Snapshot } from './wire/snapshot.ts';

@@ -7,15 +7,16 @@
  * is at the top level because it joins the operator's tools (src/ops) with typed machines (src/apps).
  */
 
-import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollback.ts';
+import type { RollbackAnswer, RollbackGroup, RollbackReport } from './apps/typed/format/rollback.ts';
 import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
-import { checkArgument, integer, OBJECT, optionsCheck, required, rule, TEXT } from './base/options.ts';
+import { ANYTHING, checkArgument, integer, OBJECT, optionsCheck, required, rule, TEXT } from './base/options.ts';
 import { lazily } from './base/shortage.ts';
 import { WORKER_ADDRESSES } from './net/rpc/option-rules.ts';
 import { firstCluster } from './net/rpc/status-queries.ts';
 import { openSecurity, TLS } from './net/security.ts';
 import { Client } from './node/client/client.ts';
 import type { OfferedCode } from './node/machine/code.ts';
+import { actOnEachShard, askEachShard, type ChosenShard, labelsOf } from './ops/operator/control/each-shard.ts';
 import { type Contacts, findLeader } from './ops/operator/control/members.ts';
 
 /** Options of `planRollback` and `rollBack`. */
@@ -28,7 +29,12 @@ export interface RollbackOptions {
    */
   readonly tls?: string | undefined;
   /**
-   * The shard of a named machine to roll back, such as `billing` or `seats/3`. Each shard has a plan of its own.
+   * The cluster's secret, in place of `tls`.
+   * @defaultValue none
+   */
+  readonly secret?: string | Uint8Array | undefined;
+  /**
+   * The named machine to roll back, such as `seats`, or one of its shards, such as `seats/3`.
    * @defaultValue none: the cluster's `machine`
    */
   readonly shard?: string | undefined;
@@ -45,12 +51,25 @@ export interface RollbackOptions {
   readonly settings?: object | undefined;
 }
 
+/**
+ * The result of `planRollback` and `rollBack`. For several shards, `groups` counts the calls of all shards, `calls` lists
+ * those of one shard after the other, and `from` is the highest version.
+ */
+export interface MachineRollback extends RollbackReport {
+  /**
+   * With the option `shard`: the report of each shard, by its name, such as `seats/3`. A shard that the migration has not
+   * reached stays as it is, and has no report.
+   */
+  readonly shards?: Readonly<Record<string, RollbackReport>>;
+}
+
 /** The module and settings of the old version, if the operator gives them. */
 type OldSource = Pick<RollbackOptions, 'module' | 'settings'>;
 
 const checkOptions = optionsCheck<RollbackOptions>({
   workers: required(WORKER_ADDRESSES),
   tls: TLS,
+  secret: ANYTHING, // `Secret.from` checks it; a rule's error message would reveal the secret
   shard: TEXT,
   module: rule('a URL', (value) => value instanceof URL),
   settings: OBJECT,
@@ -60,6 +79,7 @@ const PLAN = rule('the result of planRollback', (plan) => Array.isArray(Object(p
 // Every program that imports the package loads this file, and few of them roll back.
 const upgrades = lazily(() => import('./ops/operator/control/upgrade-code.ts'));
 const shardContacts = lazily(() => import('./ops/operator/control/shard-contacts.ts'));
+const bySecret = lazily(() => import('./node/client/by-secret.ts'));
 const library = lazily(() => import('./node/machine/programs/library.ts'));
 const typed = lazily(() => import('./apps/typed/client/rollback.ts'));
 /** Long enough for a failover. */
@@ -73,28 +93,79 @@ const DEADLINE_MILLIS = 30_000;
  * @throws CHANGE_REFUSED if the state of that version is not kept, or the old code cannot load it; CODE_MISSING,
  * SNAPSHOT_REFUSED, NO_LEADER, UNREACHABLE, FORBIDDEN, BAD_OPTION, BAD_CERTIFICATE.
  */
-export async function planRollback(version: number, options: RollbackOptions): Promise<RollbackReport> {
+export async function planRollback(version: number, options: RollbackOptions): Promise<MachineRollback> {
   checkArgument('version', version, integer(1));
-  return await withContacts(options, async (contacts) => (await planFor(contacts, version, options)).plan);
+  const planned = await withShards(options, (shards) => planEach(shards, version, options));
+  return await combined(planned.map(({ label, answer }) => ({ label, report: answer.plan })));
 }
 
 /**
  * Carries out a plan from `planRollback`, accepting the losses that the plan shows, and resolves with a report of what
  * was done. The report may count more calls than the plan, because it includes those made since the plan. After an
  * error with the outcome `unknown`, call this function again: the rollback happens only once.
+ *
+ * The shards of a machine are rolled back one after the other. If one fails, the error says which shards are done.
  * @example
  *   const where = { workers: ['127.0.0.1:7120'] };
  *   await rollBack(await planRollback(1, where), where);
- * @throws CHANGE_REFUSED if the rollback would cause a kind of loss that the plan does not show; any error of
- * `planRollback`.
+ * @throws CHANGE_REFUSED if the rollback would cause a kind of loss that the plan does not show, or if the plan
+ * lacks a migrated shard; any error of `planRollback`.
  */
-export async function rollBack(plan: RollbackReport, options: RollbackOptions): Promise<RollbackReport> {
+export async function rollBack(plan: MachineRollback, options: RollbackOptions): Promise<MachineRollback> {
   checkArgument('plan', plan, PLAN);
-  return await withContacts(options, (contacts) => carryOut(contacts, plan, options));
+  const plans = new Map<string | null, RollbackReport>(plan.shards ? Object.entries(plan.shards) : [[null, plan]]);
+  for (const part of plans.values()) checkArgument('plan', part, PLAN);
+  const done = await withShards(options, async (chosen) => {
+    const shards = await migratedAmong(chosen, plan.to);
+    const unplanned = shards.filter(({ label }) => !plans.has(label));
+    if (unplanned.length > 0)
+      throw refused(
+        `the plan does not cover ${labelsOf(unplanned)}, so nothing has changed; plan again with these options`,
+      );
+    return await actOnEachShard(shards, async ({ label, contacts }) => ({
+      label,
+      report: await carryOut(contacts, plans.get(label)!, options),
+    }));
+  });
+  return await combined(done);
 }
 
-/** Implements `planRollback` for a known cluster. `isDone` is true if the rollback has already happened. */
-export async function planFor(
+/** Adds up the reports of the shards, so that a caller who examines only `groups` still sees every loss. */
+async function combined(parts: readonly { label: string | null; report: RollbackReport }[]): Promise<MachineRollback> {
+  const first = parts[0]!;
+  if (first.label === null) return first.report;
+  const { groupKey } = await typed();
+  const groups = new Map<string, RollbackGroup>();
+  for (const group of parts.flatMap(({ report }) => report.groups)) {
+    const key = groupKey(group);
+    groups.set(key, { ...group, count: group.count + (groups.get(key)?.count ?? 0) });
+  }
+  return {
+    from: Math.max(...parts.map(({ report }) => report.from)),
+    to: first.report.to,
+    groups: [...groups.values()],
+    calls: parts.flatMap(({ report }) => report.calls),
+    shards: Object.fromEntries(parts.map(({ label, report }) => [label, report])),
+  };
+}
+
+/** Plans the rollback of each migrated shard, so that the operator sees every loss before any shard changes. */
+export async function planEach(shards: readonly ChosenShard[], version: number, source: OldSource) {
+  return await askEachShard(await migratedAmong(shards, version), (contacts) => planFor(contacts, version, source));
+}
+
+/**
+ * Leaves out the shards that a deploy has not reached, so that a deploy that has stopped half way can be rolled back. If
+ * no shard was migrated, all are returned, and the plan then says why there is no rollback.
+ */
+async function migratedAmong(shards: readonly ChosenShard[], version: number): Promise<readonly ChosenShard[]> {
+  if (shards.length === 1) return shards;
+  const asked = await askEachShard(shards, (contacts) => isStillAt(contacts, version));
+  return asked.every(({ answer }) => answer) ? shards : asked.filter(({ answer }) => !answer);
+}
+
+/** Plans the rollback of one shard. `isDone` is true if the rollback has already happened. */
+async function planFor(
   contacts: Contacts,
   version: number,
   source: OldSource = {},
@@ -114,12 +185,12 @@ export async function planFor(
 }
 
 /** True if the state has this version, and not because of a rollback. There is then nothing to plan or to report. */
-export async function isStillAt(contacts: Contacts, version: number): Promise<boolean> {
+async function isStillAt(contacts: Contacts, version: number): Promise<boolean> {
   const now = await askLeader(contacts);
   return now.version === version && now.last?.to !== version;
 }
 
-/** Implements `rollBack` for a known cluster. */
+/** Carries out the plan of one shard. */
 export async function carryOut(
   contacts: Contacts,
   plan: RollbackReport,
@@ -137,18 +208,29 @@ export async function carryOut(
   throw new ScriptoriumError('UNREACHABLE', message, { outcome: 'executed' });
 }
 
-/** Finds the cluster's id and scribes through its leader, and calls `use` with them. */
-async function withContacts<T>(options: RollbackOptions, use: (contacts: Contacts) => Promise<T>): Promise<T> {
+/** Finds the shards that the options name, asks their leaders for the cluster's id and scribes, and calls `use`. */
+async function withShards<T>(
+  options: RollbackOptions,
+  use: (shards: readonly ChosenShard[]) => Promise<T>,
+): Promise<T> {
   checkOptions(options);
-  const { security, release } = await openSecurity(options.tls);
+  const { workers, tls, secret, shard } = options;
+  if (secret !== undefined && tls !== undefined)
+    throw new ScriptoriumError('BAD_OPTION', 'secret: give either secret or tls, not both');
+  const { security, release } =
+    secret === undefined
+      ? await openSecurity(tls)
+      : await (await bySecret()).openAdminSecret(secret, workers, DEADLINE_MILLIS);
   try {
-    const contacts = { ...firstCluster(security), scribes: [], workers: options.workers };
-    const { checkShardZeroHasMachine, findShard } = await shardContacts();
-    if (options.shard === undefined) await checkShardZeroHasMachine(contacts, 'the option `shard`');
-    const chosen = options.shard === undefined ? contacts : await findShard(contacts, options.shard);
-    const { clusterId, configuration } = (await findLeader(chosen)).status;
-    const scribes = configuration.scribes.map(({ address }) => address);
-    return await use({ ...chosen, clusterId, scribes });
+    const first = { ...firstCluster(security), scribes: [], workers };
+    const { checkShardZeroHasMachine, findShards } = await shardContacts();
+    if (shard === undefined) await checkShardZeroHasMachine(first, 'the option `shard`');
+    const chosen = shard === undefined ? [{ label: null, contacts: first }] : await findShards(first, shard);
+    const found = await askEachShard(chosen, async (contacts) => {
+      const { clusterId, configuration } = (await findLeader(contacts)).status;
+      return { ...contacts, clusterId, scribes: configuration.scribes.map(({ address }) => address) };
+    });
+    return await use(found.map(({ label, answer }) => ({ label, contacts: answer })));
   } finally {
     release();
   }

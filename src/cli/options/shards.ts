@@ -3,8 +3,8 @@
  * shard 0, where the workers' `--machine` runs. Every command that acts on one log gets its contacts from this file.
  */
 
-import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';
+import { actOnEachShard, type ChosenShard } from '../../ops/operator/control/each-shard.ts';
 import type { Contacts } from '../../ops/operator/control/members.ts';
 import { checkShardZeroHasMachine, findShard, findShards } from '../../ops/operator/control/shard-contacts.ts';
 import type { ClusterContacts } from '../../ops/operator/monitor/cluster-status.ts';
@@ -33,13 +33,6 @@ export const shardContacts = { ...clusterContacts, shard: oneShard };
 
 interface ShardAccess extends ClusterAccess {
   readonly shard: string | undefined;
-}
-
-/** A shard that a command acts on. */
-export interface ChosenShard {
-  /** The shard's name; null for shard 0. */
-  readonly label: string | null;
-  readonly contacts: Contacts;
 }
 
 async function shardZero(contacts: Contacts): Promise<Contacts> {
@@ -73,12 +66,14 @@ export async function inShard(contacts: ClusterContacts, name: string | undefine
 
 /** Prints a command's result for one shard. With `--shard`, each line and each JSON object names the shard. */
 export interface ShardOutput {
+  readonly label: string | null;
   print(text: string): void;
   /** Returns `value` with the field `shard`. */
   named<Value extends object>(value: Value): Value;
 }
 
 export const outputOf = ({ label }: ChosenShard): ShardOutput => ({
+  label,
   print: (text) => print(label === null ? text : text.replace(/^/gm, `${label}: `)),
   named: (value) => (label === null ? value : { shard: label, ...value }),
 });
@@ -91,34 +86,6 @@ export async function eachShard<Shard extends ChosenShard>(
   shards: readonly Shard[],
   act: (shard: Shard, output: ShardOutput) => Promise<number>,
 ): Promise<number> {
-  let exitCode: number = EXIT.done;
-  for (const [at, shard] of shards.entries()) {
-    const code = await act(shard, outputOf(shard)).catch((cause: unknown) => {
-      if (!isScriptoriumError(cause) || shard.label === null) throw cause;
-      const labelsOf = (some: readonly Shard[]): string => some.map(({ label }) => label ?? 'shard 0').join(', ');
-      const done = at === 0 ? '' : `; done before it: ${labelsOf(shards.slice(0, at))}`;
-      const left = at === shards.length - 1 ? '' : `; not begun: ${labelsOf(shards.slice(at + 1))}`;
-      const message = `${shard.label}: ${cause.message}${done}${left}`;
-      throw new ScriptoriumError(cause.code, message, { cause, outcome: cause.outcome });
-    });
-    if (exitCode === EXIT.done) exitCode = code;
-  }
-  return exitCode;
-}
-
-/** Calls `ask` for one shard after the other. `ask` must change nothing. An error names its shard. */
-export async function askEachShard<Answer>(
-  shards: readonly ChosenShard[],
-  ask: (contacts: Contacts) => Promise<Answer>,
-): Promise<readonly (ChosenShard & { readonly answer: Answer })[]> {
-  const answers = [];
-  for (const shard of shards) {
-    const answer = await ask(shard.contacts).catch((cause: unknown) => {
-      if (!isScriptoriumError(cause) || shard.label === null) throw cause;
-      const message = `${shard.label}: ${cause.message}; no shard was changed`;
-      throw new ScriptoriumError(cause.code, message, { cause, outcome: 'not-executed' });
-    });
-    answers.push({ ...shard, answer });
-  }
-  return answers;
+  const codes = await actOnEachShard(shards, (shard) => act(shard, outputOf(shard)));
+  return codes.find((code) => code !== EXIT.done) ?? EXIT.done;
 }

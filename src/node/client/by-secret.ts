@@ -3,8 +3,9 @@
  * can issue its own certificate. That certificate must contain the cluster's id, which the client may not know. So
  * before its first real connection, the client makes one TLS handshake only to read the id from a worker's certificate.
  */
-import { once } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import type { TLSSocket } from 'node:tls';
+import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { randomHex } from '../../base/random.ts';
@@ -28,9 +29,10 @@ export async function openSecret(
   given: string | Uint8Array,
   wanted = ANY_CLUSTER,
   previous?: string | Uint8Array,
+  role: 'client' | 'admin' = 'client',
 ): Promise<ClientSecurity> {
   const secret = await Secret.from(given, previous);
-  const name = { clusterId: wanted, role: 'client', id: `client-${randomHex(4)}` } as const;
+  const name = { clusterId: wanted, role, id: `${role}-${randomHex(4)}` } as const;
   const security = await secret.securityOf(name, [], silentLogger);
   const { credentials } = security;
   let certified: Promise<void> | null = null;
@@ -48,6 +50,35 @@ export async function openSecret(
     if (signal.aborted) throw new ScriptoriumError('UNREACHABLE', `${address}: no answer in time`);
   };
   return { security, release: () => secret.close(), beforeDial };
+}
+
+/**
+ * Derives an admin's credentials for the cluster of the first of `workers` that answers. Rejects with BAD_OPTION,
+ * BAD_CERTIFICATE or UNREACHABLE.
+ */
+export async function openAdminSecret(
+  given: string | Uint8Array,
+  workers: readonly string[],
+  deadlineMillis: number,
+): Promise<OpenedSecurity> {
+  const { beforeDial, ...opened } = await openSecret(given, ANY_CLUSTER, undefined, 'admin');
+  const asking = new AbortController();
+  setMaxListeners(0, asking.signal);
+  const cancel = systemClock.setTimer(deadlineMillis, () => asking.abort());
+  try {
+    await Promise.any(workers.map((address) => beforeDial!(address, asking.signal)));
+    return opened;
+  } catch (error) {
+    opened.release();
+    const errors: ScriptoriumError[] = (error as AggregateError).errors;
+    throw (
+      errors.find(({ code }) => code !== 'UNREACHABLE') ??
+      new ScriptoriumError('UNREACHABLE', errors.map(({ message }) => message).join('; '))
+    );
+  } finally {
+    cancel();
+    asking.abort();
+  }
 }
 
 /** Connects to the worker at `address`, and returns the cluster id in that worker's certificate. */

@@ -7,7 +7,7 @@ import type { RollbackAnswer } from '../format/rollback.ts';
 import { decodeValue } from '../values/index.ts';
 import { answerOf } from './outcomes.ts';
 
-export { encodeApprovedPlan } from '../format/rollback.ts';
+export { encodeApprovedPlan, groupKey } from '../format/rollback.ts';
 export { readFailure } from './outcomes.ts';
 
 export const KEPT_QUERY = Uint8Array.of(TYPED_QUERY.rollback);

@@ -5,12 +5,13 @@
 import { existsSync } from 'node:fs';
 import { KEY_VALUE_STORE } from '../../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';
+import { askEachShard } from '../../../ops/operator/control/each-shard.ts';
 import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';
 import { tryMachine, upgradeMachine } from '../../../ops/operator/control/upgrade-code.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
-import { askEachShard, eachShard, readShards, someShards } from '../../options/shards.ts';
+import { eachShard, readShards, someShards } from '../../options/shards.ts';
 import { clusterOptions, json, workers } from '../../options/shared.ts';
 import { printJson } from '../../output.ts';
 import { dryRun, statePath } from '../../services/typed/state.ts';

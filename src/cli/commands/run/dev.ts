@@ -16,6 +16,7 @@ import { bundleModule } from '../../../node/machine/bundle.ts';
 import { runtimeOf } from '../../../node/machine/code.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { whyNotEmptyStart } from '../../../ops/bootstrap/earlier-clusters.ts';
+import type { ChosenShard } from '../../../ops/operator/control/each-shard.ts';
 import { createMachine } from '../../../ops/operator/control/machines.ts';
 import { Reloader, type ReloadListener } from '../../../ops/operator/control/reload.ts';
 import { contactsOfShards } from '../../../ops/operator/control/shard-contacts.ts';
@@ -32,7 +33,6 @@ import { machineSettings, readSettings, settingsFileIn } from '../../options/mac
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { formatServed, serveOption } from '../../options/serve.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
-import type { ChosenShard } from '../../options/shards.ts';
 import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';

@@ -7,19 +7,11 @@
 import type { RollbackReport } from '../../../apps/typed/format/rollback.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCount, formatCounted } from '../../../base/format.ts';
-import { carryOut, isStillAt, planFor } from '../../../roll-back.ts';
+import { carryOut, planEach } from '../../../roll-back.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { filePath, text, toggle } from '../../options/options.ts';
-import {
-  askEachShard,
-  type ChosenShard,
-  eachShard,
-  outputOf,
-  readShards,
-  type ShardOutput,
-  someShards,
-} from '../../options/shards.ts';
+import { eachShard, outputOf, readShards, type ShardOutput, someShards } from '../../options/shards.ts';
 import { clusterOptions, json, machineAt, workers } from '../../options/shared.ts';
 import { note, print, printable } from '../../output.ts';
 import { valueToJson } from './json.ts';
@@ -60,18 +52,6 @@ function describe(heading: string, { from, to, groups, calls }: RollbackReport):
   return lines.map((line) => printable(line)).join('\n');
 }
 
-/**
- * Leaves out the shards that a deploy has not reached, so that a deploy that has stopped half way can be rolled back. If
- * no shard was migrated, all are returned, and the plan then says why there is no rollback.
- */
-async function migratedAmong(shards: readonly ChosenShard[], version: number): Promise<readonly ChosenShard[]> {
-  if (shards.length === 1) return shards;
-  const asked = await askEachShard(shards, (contacts) => isStillAt(contacts, version));
-  if (asked.every(({ answer }) => answer)) return shards;
-  for (const { label, answer } of asked) if (answer) note(`${label} still has version ${version}, and stays as it is`);
-  return asked.filter(({ answer }) => !answer);
-}
-
 export const rollback = defineCommand({
   name: 'rollback',
   examples: ['1 --dry-run', '1 --accept-losses', '1 --shard seats'],
@@ -80,15 +60,16 @@ export const rollback = defineCommand({
   async run({ to, dryRun, acceptLosses, machine, machineSettings: given, workers: named, json: asJson, ...access }) {
     const module = machine === undefined ? undefined : (await machineAt('--machine', machine)).module;
     const source = { module, settings: readSettings(given) };
-    const chosen = await migratedAmong(await readShards(access, named), Number(to));
+    const chosen = await readShards(access, named);
     const show = (output: ShardOutput, report: RollbackReport, done: boolean): number => {
       if (asJson) print(valueToJson(output.named({ done, ...report })));
       else output.print(describe(done ? 'rolled back' : 'would roll back', report));
       return EXIT.done;
     };
     note('trying the old code on a copy of the state');
-    // All shards are planned first, so that the operator sees every loss before any shard changes.
-    const shards = await askEachShard(chosen, (contacts) => planFor(contacts, Number(to), source));
+    const shards = await planEach(chosen, Number(to), source);
+    for (const { label } of chosen)
+      if (!shards.some((shard) => shard.label === label)) note(`${label} still has version ${to}, and stays as it is`);
     const hasLosses = shards.some(
       ({ answer: { plan, isDone } }) => !isDone && plan.groups.some(({ fate }) => fate !== 'replayed'),
     );

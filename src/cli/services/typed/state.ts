@@ -3,6 +3,7 @@
 import { answerOf } from '../../../apps/typed/client/outcomes.ts';
 import { readState, stateQuery } from '../../../apps/typed/client/state.ts';
 import { MAX_PAGE_ENTRIES, type StatePage } from '../../../apps/typed/format/state.ts';
+import { aimedAt } from '../../../base/alarms/shard-advice.ts';
 import type { Contacts } from '../../../ops/operator/control/members.ts';
 import { dryRunMachine } from '../../../ops/operator/control/upgrade-code.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -61,7 +62,8 @@ export async function dryRun(
   { machine, path, asJson, settings }: DryRunRequest,
   output: ShardOutput,
 ): Promise<number> {
-  const { refusal, ...answers } = await dryRunMachine(contacts, machine, stateQuery({ path }), settings);
+  const { refusal: why, ...answers } = await dryRunMachine(contacts, machine, stateQuery({ path }), settings);
+  const refusal = why && aimedAt(output.label ?? undefined, why);
   const pages = { before: pageIn(answers.before), after: pageIn(answers.after) };
   if (asJson) print(valueToJson(output.named({ ...pages, refusal })));
   else {
