@@ -8,7 +8,7 @@ import { runLoad } from '../src/tools/load/load.ts';
 import { keyValueWorkload } from '../src/tools/load/workload.ts';
 
 const VALUE_BYTES = 256;
-const LOAD = { outstanding: 1000, rate: null, batch: 1, warmupSeconds: 0.5 };
+const LOAD = { queueDepth: 1000, rate: null, batch: 1, warmupSeconds: 0.5 };
 
 export interface Subject {
   readonly cluster: Cluster;

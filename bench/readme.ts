@@ -34,7 +34,7 @@ type Call = () => Promise<unknown>;
 function measureStores(): BenchRun {
   const directory = mkdtempSync(join(tmpdir(), 'scriptorium-readme-'));
   const file = join(directory, 'run.json');
-  const flags = `--mode client --against etcd,redis --outstanding 1,${MANY} --seconds ${seconds} --warmup-seconds ${warmupSeconds}`;
+  const flags = `--mode client --against etcd,redis --queue-depth 1,${MANY} --seconds ${seconds} --warmup-seconds ${warmupSeconds}`;
   try {
     execFileSync(process.execPath, [PROGRAM, 'bench', ...flags.split(' '), '--out', file], { stdio: ['ignore', 2, 2] });
     return JSON.parse(readFileSync(file, 'utf8'));
@@ -53,9 +53,9 @@ async function measure(
   await withSubjects([{ machine }], async ([subject]) => {
     await subject!.client.ready();
     const call = await prepare(subject!.client);
-    for (const outstanding of [1, many]) {
-      console.error(`${machine}: ${outstanding} in flight`);
-      const load = { outstanding, rate: null, batch: 1, seconds, warmupSeconds };
+    for (const queueDepth of [1, many]) {
+      console.error(`${machine}: ${queueDepth} in flight`);
+      const load = { queueDepth, rate: null, batch: 1, seconds, warmupSeconds };
       results.push(await runLoad({ caller: () => call, acknowledged() {} }, load));
     }
   });

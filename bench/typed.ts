@@ -17,7 +17,7 @@ import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 import { holdMicros } from './typed/hold.ts';
 import machine, { keyOf, SHAPES, type Shape } from './typed/machine.ts';
 
-const LOAD = { outstanding: 1000, rate: null, batch: 1, seconds: 1.5, warmupSeconds: 0.5 };
+const LOAD = { queueDepth: 1000, rate: null, batch: 1, seconds: 1.5, warmupSeconds: 0.5 };
 const SMALL = 1000;
 const LARGE = 1_000_000;
 const TIMERS = 100_000;

@@ -18,14 +18,14 @@ test('bench verifies every write and leaves only the requested reports behind', 
     kind === 'json' ? '--out' : `--${kind}`,
     join(folder, `run.${kind}`),
   ]);
-  const load = ['--workload', 'journal', '--outstanding', '8,64', '--seconds', '1', '--warmup-seconds', '0'];
+  const load = ['--workload', 'journal', '--queue-depth', '8,64', '--seconds', '1', '--warmup-seconds', '0'];
   const stdout = await succeed('bench', ...load, ...files, '--dir', folder, '--allow-buffered');
   const [, found, written] = /^Verdict +✓ Verified: ([\d,]+) of ([\d,]+) acknowledged writes found/m.exec(stdout) ?? [];
   assert.ok(found !== undefined && found !== '0' && found === written, stdout);
   assert.deepEqual(readdirSync(folder).sort(), ['run.hlog', 'run.html', 'run.json']);
   const report = JSON.parse(readFileSync(join(folder, 'run.json'), 'utf8'));
   assert.deepEqual(
-    report.steps.map(({ load: { outstanding } }: { load: { outstanding: number } }) => outstanding),
+    report.steps.map(({ load: { queueDepth } }: { load: { queueDepth: number } }) => queueDepth),
     [8, 64],
   );
 });
@@ -49,7 +49,7 @@ test('bench without a given load prints the same search results in the terminal 
 const reportOf = async (name: string, millis: number): Promise<string> => {
   const path = join(folder, name);
   const seconds = Array.from({ length: 12 }, (_, second) => millis + (second % 3) / 10);
-  writeFileSync(path, JSON.stringify(await madeUpRun({ outstanding: 64, callsPerSecond: 100, millis: seconds })));
+  writeFileSync(path, JSON.stringify(await madeUpRun({ queueDepth: 64, callsPerSecond: 100, millis: seconds })));
   return path;
 };
 
@@ -59,7 +59,7 @@ test('bench compare exits with 5 when a regression exceeds --fail-below', async 
   const failed = await scriptorium('bench', 'compare', before, slower, '--fail-below', '0.9');
   assert.equal(failed.code, 5, failed.stderr);
   assert.match(failed.stdout, /^after +15\.2 ms +1\.49 ×, worse /m);
-  assert.match(failed.stdout, /^failed: after: Latency, p99: 64 at once.* instead of 10\.2 ms$/m);
+  assert.match(failed.stdout, /^failed: after: Latency, p99: queue depth 64.* instead of 10\.2 ms$/m);
 });
 
 test('bench compare succeeds when both reports are the same', async () => {

@@ -79,7 +79,7 @@ test('a node with a secret', async (context) => {
   });
 
   await context.test('is measured by bench', async () => {
-    const load = ['--outstanding', '1', '--seconds', '1', '--warmup-seconds', '0'];
+    const load = ['--queue-depth', '1', '--seconds', '1', '--warmup-seconds', '0'];
     const { code, stderr } = await scriptorium('bench', ...named, ...load);
     assert.equal(code, 0, stderr);
     assert.match(stderr, /writing synthetic entries/);

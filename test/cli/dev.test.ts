@@ -236,7 +236,7 @@ describe('dev', { timeout: 300_000 }, () => {
       '1',
       '--warmup-seconds',
       '0',
-      '--outstanding',
+      '--queue-depth',
       '64',
       '--out',
       path,

@@ -14,14 +14,14 @@ describe('a command that receives SIGINT', () => {
     ports.push('--base-port', String(await reservePortBlock()));
   });
 
-  const load = ['--outstanding', '1,512', '--seconds', '60'];
+  const load = ['--queue-depth', '1,512', '--seconds', '60'];
   const bench = ['bench', '--dir', folder, '--scribe-count', '1', '--allow-buffered', ...load];
 
   test('bench reports what it has measured, and removes its cluster', async () => {
-    const { code, stdout } = await interrupted(/^\d+ s {2}1 at a time/, ...bench, ...ports);
+    const { code, stdout } = await interrupted(/^\d+ s {2}queue depth 1/, ...bench, ...ports);
     assert.equal(code, 1);
-    assert.match(stdout, /^1 at a time +[\d,]+ .*[\d.]+ [µm]?s/m);
-    assert.doesNotMatch(stdout, /^512 at once/m);
+    assert.match(stdout, /^queue depth 1 +[\d,]+ .*[\d.]+ [µm]?s/m);
+    assert.doesNotMatch(stdout, /^queue depth 512/m);
     assert.deepEqual(readdirSync(folder), []);
   });
 

@@ -25,8 +25,8 @@ describe('tune', () => {
     const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--out', files[1]!];
     const stdout = await succeed(...common, '--seconds', '3', '--target', 'p99<60s', ...where);
     assert.match(stdout, /^→ +[\d,]+ +[\d,]+ +[\d,]+\/s +[\d.]+ [µm]?s +[\d.]+ [µm]?s$/m);
-    assert.match(stdout, /^Best here: [\d,]+ calls? in flight with [\d,]+ commands? each\./m);
-    assert.match(stdout, /^[\d,]+ calls? in flight: /m);
+    assert.match(stdout, /^Best here: queue depth [\d,]+ with [\d,]+ commands? per call\./m);
+    assert.match(stdout, /^Queue depth [\d,]+: /m);
     assert.match(stdout, /^[\d,]+ commands? per call: /m);
     assert.match(stdout, /^(?:Keep|Set|It cannot be told).* the defaults/m);
     assert.doesNotMatch(stdout, /nearer/);
@@ -42,11 +42,11 @@ describe('tune', () => {
 
   test('tune reports the best load so far when it receives SIGINT', async () => {
     const file = join(folder, 'tune.json');
-    const later = /round 1: (?!1 in flight, 1 per call)/; // The first load has been measured when another one begins.
+    const later = /round 1: (?!queue depth 1, 1 per call)/; // The first load has been measured when another one begins.
     const { code, stdout } = await interrupted(later, ...common, '--seconds', '60', '--journal', '--out', file);
     assert.equal(code, 1);
     assert.match(stdout, /^The measurement ended before everything was tried\./m);
-    assert.match(stdout, /^Best here: [\d,]+ calls? in flight with [\d,]+ entr(?:y|ies) each\./m);
+    assert.match(stdout, /^Best here: queue depth [\d,]+ with [\d,]+ entr(?:y|ies) per call\./m);
     assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
   });
 });

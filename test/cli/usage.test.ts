@@ -163,15 +163,15 @@ describe('usage', () => {
     ],
     [
       'a load whose batches are too large for the log',
-      ['bench', '--batch', '10000', '--value-bytes', '1000'],
-      /^--batch with --value-bytes: a batch takes \d+ bytes; the limit is \d+; split it$/,
+      ['bench', '--batch', '10000', '--block-size', '1000'],
+      /^--batch with --block-size: a batch takes \d+ bytes; the limit is \d+; split it$/,
     ],
     [
       '--redis without the key-value workload',
       ['bench', '--redis', '127.0.0.1:6379'],
       /^--redis requires --workload kv$/,
     ],
-    ['an entropy above 1', ['bench', '--entropy', '1.5'], /^--entropy: "1\.5" is not a number from 0 to 1$/],
+    ['a compressibility above 100', ['bench', '--compressibility', '101'], /^--compressibility: .*101.* 0 to 100/],
     [
       'an unknown store to compare against',
       ['bench', '--against', 'redis,mongo'],

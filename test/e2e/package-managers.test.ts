@@ -105,7 +105,7 @@ for (const manager of MANAGERS)
 
     test('names every library that the commands load, in its list of dependencies and in its SBOM', async () => {
       // The demo starts scribes and workers, puts load on them and stops them.
-      scriptorium('demo', '--seconds', '2', '--outstanding', '1');
+      scriptorium('demo', '--seconds', '2', '--queue-depth', '1');
       scriptorium('certificate', 'init', '--dir', 'with-tls');
       const loaded = packagesIn(readFileSync(loadedFiles, 'utf8'));
       for (const name of ['@peculiar/x509', 'commander', 'hdr-histogram-js', 'node-gyp-build', 'pino'])

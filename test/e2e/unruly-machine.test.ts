@@ -44,7 +44,7 @@ describe('a state machine', () => {
       // This machine takes no snapshots, so a benchmark's load stays in the log. The machine never sees that load.
       const load = ['bench', '--workers', cluster.workers[0]!.address, '--seconds', '1'];
       await assertRefused(load, { exit: 2, code: 'BAD_OPTION', reason: /takes no snapshots.*--allow-log-growth/ });
-      await succeed(...load, '--allow-log-growth', '--outstanding', '1', '--warmup-seconds', '0');
+      await succeed(...load, '--allow-log-growth', '--queue-depth', '1', '--warmup-seconds', '0');
 
       const { id } = await cluster.leader();
       await cluster.process(id).killHard();

@@ -56,7 +56,7 @@ export function answerOf(name: string, metric: 'writes/s' | 'bytes/s' | 'p50' | 
   const isLatency = metric === 'p50' || metric === 'p99';
   const value = isLatency
     ? result.latencyMicros[metric]
-    : result.throughput * (metric === 'bytes/s' ? load.valueBytes : 1);
+    : result.throughput * (metric === 'bytes/s' ? load.blockSize : 1);
   const seconds = result.perSecond.map((it) => (isLatency ? it[`${metric}Micros`] : it.acknowledged));
   return { name, unit: isLatency ? 'µs' : metric, value, range: rangeOf(value, seconds), time, limit };
 }

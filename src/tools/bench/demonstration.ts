@@ -18,8 +18,8 @@ export interface DemonstrationOptions {
   readonly cluster: LocalCluster;
   readonly seconds: number;
   /** The number of calls in flight. */
-  readonly outstanding: number;
-  readonly valueBytes: number;
+  readonly queueDepth: number;
+  readonly blockSize: number;
   readonly onProgress: (recorder: Recorder, second: number) => void;
   readonly onKill: (workerId: string, pid: number) => void;
   readonly signal: AbortSignal;
@@ -34,16 +34,16 @@ export interface Demonstration {
 }
 
 export async function demonstrate(options: DemonstrationOptions): Promise<Demonstration> {
-  const { cluster, seconds, outstanding, onProgress, signal } = options;
+  const { cluster, seconds, queueDepth, onProgress, signal } = options;
   const workers = cluster.workers.map(({ address }) => address);
   const leader = await awaitLeader(workers, { signal });
   const client = await Client.connect({ workers, clusterId: cluster.clusterId });
   const acknowledgements = new Acknowledgements();
-  const command = keyValueWorkload(options.valueBytes);
+  const command = keyValueWorkload(options.blockSize);
   try {
     const onAcknowledged = acknowledgements.add.bind(acknowledgements);
     const target = commandTarget({ service: client, command, batch: 1, onAcknowledged });
-    const load = runLoad(target, { outstanding, rate: null, batch: 1, seconds, warmupSeconds: 0, onProgress, signal });
+    const load = runLoad(target, { queueDepth, rate: null, batch: 1, seconds, warmupSeconds: 0, onProgress, signal });
     const killed = delay((seconds * 1000) / 2, undefined, { signal }).then(
       () => {
         options.onKill(leader.workerId, cluster.process(leader.workerId).pid);

@@ -83,7 +83,7 @@ const STALL = 0.7;
 const WAKING_MICROS = 3000;
 
 interface Measured {
-  readonly load: Pick<LoadOptions, 'outstanding' | 'rate' | 'batch'> & { workload: string; valueBytes: number };
+  readonly load: Pick<LoadOptions, 'queueDepth' | 'rate' | 'batch'> & { workload: string; blockSize: number };
   readonly result: Recorded;
   readonly utilization: readonly Utilization[];
 }
@@ -171,7 +171,7 @@ function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
         )
         .map(written),
     );
-  const carried = step.result.throughput * step.load.valueBytes;
+  const carried = step.result.throughput * step.load.blockSize;
   const linkUse = ({ link }: Hardware['load']) =>
     link?.isLowerBound ? 0 : carried / (link?.bytesPerSecond ?? Number.NaN);
   const diskUse = (scribe: ScribeHardware, alone = scribe.disk?.bytesPerSecond ?? Number.NaN): number =>
@@ -205,11 +205,11 @@ function partsOfCall(step: Measured, hardware: Hardware) {
   // are busy, the latency also includes a wait for a free caller, which is a symptom of the bottleneck and not its
   // cause. So use the service time if the number of busy callers (`inFlight`) is more than half of all callers.
   const inFlight = ((result.throughput / load.batch) * result.serviceMicros.p50) / 1e6;
-  const { p50 } = inFlight > load.outstanding / 2 ? result.serviceMicros : result.latencyMicros;
+  const { p50 } = inFlight > load.queueDepth / 2 ? result.serviceMicros : result.latencyMicros;
   // In a closed loop with many callers, derive the mean latency from the throughput. Unlike p50, the mean includes
   // stalls.
   const whole =
-    load.rate === null && load.outstanding > 1 ? (1e6 * load.outstanding * load.batch) / result.throughput : p50;
+    load.rate === null && load.queueDepth > 1 ? (1e6 * load.queueDepth * load.batch) / result.throughput : p50;
   const [queue = 0, quorum = 0, apply = 0] = [stages?.queue, stages?.quorum, stages?.apply].map((it) => it?.p50Micros);
   const trip = ({ host, link }: Hardware['load']): number =>
     link === null || (host === hardware.leader?.host && link.roundTripMicros < WAKING_MICROS)

@@ -8,8 +8,8 @@ import type { BenchRun } from './run.ts';
 export interface CurvePoint {
   /** The name of the line that this point belongs to. */
   readonly line: string;
-  /** The number of calls in flight, or the rate of a fixed-rate load. A line's points are sorted by this value. */
-  readonly outstanding: number;
+  /** The queue depth, or the rate of a fixed-rate load. A line's points are sorted by this value. */
+  readonly queueDepth: number;
   readonly throughput: number;
   /** The latency in microseconds. */
   readonly micros: number;
@@ -29,28 +29,28 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
   const chosenFirst = points.toSorted((left, right) => Number(right.isChosen) - Number(left.isChosen));
   return {
     title: `Latency (${percentile}) against throughput`,
-    note: 'Each dot is a load, and its number the calls in flight. Lower and further right is better. Where a line turns upwards, more calls only wait longer. Both scales are logarithmic.',
+    note: 'Each dot is a load, and its number the queue depth. Lower and further right is better. Where a line turns upwards, more calls only wait longer. Both scales are logarithmic.',
     unit: 'µs',
     isLogarithmic: true,
     x: {
       label: `${unit} per second`,
       scale: 'logarithmic',
       values: points.map(({ throughput }) => throughput),
-      names: points.map((it) => `${formatCount(it.throughput)}/s, ${formatCount(it.outstanding)} in flight`),
+      names: points.map((it) => `${formatCount(it.throughput)}/s, queue depth ${formatCount(it.queueDepth)}`),
     },
     series: lines.map((name) => ({
       name,
       values: points.map(({ line, micros }) => (line === name ? micros : null)),
       order: points
         .filter(({ line }) => line === name)
-        .sort((left, right) => left.outstanding - right.outstanding)
+        .sort((left, right) => left.queueDepth - right.queueDepth)
         .map((point) => points.indexOf(point)),
     })),
-    labels: chosenFirst.map(({ line, throughput, micros, outstanding, isChosen }) => ({
+    labels: chosenFirst.map(({ line, throughput, micros, queueDepth, isChosen }) => ({
       x: throughput,
       y: micros,
       series: lines.indexOf(line),
-      text: `${isChosen ? 'best: ' : ''}${formatCount(outstanding)}`,
+      text: `${isChosen ? 'best: ' : ''}${formatCount(queueDepth)}`,
       isChosen,
     })),
   };
@@ -69,12 +69,12 @@ const ALIKE = 1.15;
  */
 export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint[] {
   const chosenTimes = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);
-  const trials = run.steps.flatMap(({ time, load: { batch, valueBytes, rate }, result }) => {
-    const line = `${batch} per call, ${formatSize(valueBytes)}`;
+  const trials = run.steps.flatMap(({ time, load: { batch, blockSize, rate }, result }) => {
+    const line = `${batch} per call, ${formatSize(blockSize)}`;
     const micros = result.latencyMicros[percentile];
     return rate === null
       ? []
-      : { line, outstanding: rate, throughput: rate, micros, isChosen: chosenTimes.includes(time) };
+      : { line, queueDepth: rate, throughput: rate, micros, isChosen: chosenTimes.includes(time) };
   });
   return [...new Map(trials.map((it) => [`${it.line} ${it.throughput}`, it])).values()].map((point) => {
     const isNear = ({ throughput }: CurvePoint) => Math.abs(Math.log(throughput / point.throughput)) < Math.log(ALIKE);

@@ -31,7 +31,7 @@ export class Reader {
   /** The due time of each call that the reader has not yet seen, keyed by the sequence number of its last entry. */
   readonly #due = new Map<number, number>();
   readonly #latencies = new LatencyHistogram();
-  #valueBytes = 0;
+  #blockSize = 0;
   #startMillis = Number.POSITIVE_INFINITY;
   #error: string | null = null;
 
@@ -40,8 +40,8 @@ export class Reader {
   }
 
   /** Wraps `target`, so that each of its calls is registered with this reader. */
-  watch<Answer>(target: Target<Answer>, { batch, valueBytes }: Pick<Calls, 'batch' | 'valueBytes'>): Target<Answer> {
-    this.#valueBytes = valueBytes;
+  watch<Answer>(target: Target<Answer>, { batch, blockSize }: Pick<Calls, 'batch' | 'blockSize'>): Target<Answer> {
+    this.#blockSize = blockSize;
     return {
       caller: () => {
         const call = target.caller();
@@ -89,7 +89,7 @@ export class Reader {
     try {
       for await (const entry of follow(this.#ending.signal)) {
         if (this.#error !== null) return;
-        this.#record(sequenceOf(entry, this.#valueBytes));
+        this.#record(sequenceOf(entry, this.#blockSize));
         if (this.#due.size === 0) this.#events.emit('idle');
       }
     } catch (error) {

@@ -23,14 +23,14 @@ export interface BenchReport {
     /** How calls reach the system: `embedded`, `client` or `running cluster`. For other stores, the store's name. */
     readonly mode: string;
     /** The maximum number of calls in flight. */
-    readonly outstanding: number;
+    readonly queueDepth: number;
     /** Entries per second of an open loop. Null for a closed loop, where a caller waits for each answer in turn. */
     readonly rate: number | null;
     /** The number of entries in each call. */
     readonly batch: number;
-    readonly valueBytes: number;
-    /** Share of random bytes in each value. */
-    readonly entropy: number;
+    readonly blockSize: number;
+    /** The percentage of each value that a compressor can remove. */
+    readonly compressibility: number;
   };
   /** When the measurement began, in ISO 8601. */
   readonly time: string;
@@ -52,8 +52,8 @@ export interface BenchReport {
 export interface MeasureOptions extends LoadOptions {
   readonly workload?: WorkloadName;
   readonly mode: string;
-  readonly valueBytes: number;
-  readonly entropy?: number;
+  readonly blockSize: number;
+  readonly compressibility?: number;
   /** The result of `system.hardware()`, measured before the load. */
   readonly hardware: Hardware;
 }
@@ -64,7 +64,7 @@ export async function measureTarget<Answer>(
   target: Target<Answer>,
   options: MeasureOptions,
 ): Promise<BenchReport> {
-  const { workload = 'append', mode, outstanding, rate, batch, valueBytes, entropy = 0 } = options;
+  const { workload = 'append', mode, queueDepth, rate, batch, blockSize, compressibility = 0 } = options;
   let cpu = 0;
   let startMillis = 0;
   const readings: Promise<readonly Reading[]>[] = [];
@@ -95,7 +95,7 @@ export async function measureTarget<Answer>(
     .filter(({ seconds }) => seconds >= 0);
   const report = {
     time: new Date(performance.timeOrigin + startMillis).toISOString(),
-    load: { workload, mode, outstanding, rate, batch, valueBytes, entropy },
+    load: { workload, mode, queueDepth, rate, batch, blockSize, compressibility },
     result,
     samples,
     events: events.toReversed(),
@@ -123,12 +123,12 @@ export const isKeptUp = ({ load: { rate, batch }, result }: BenchReport): boolea
   result.throughput + batch / result.seconds >=
     (result.latencyMicros.p50 < 0.025e6 * result.seconds ? 0.8 : 0.95) * rate;
 
-type Load = Pick<BenchReport['load'], 'outstanding' | 'rate' | 'batch' | 'valueBytes'>;
+type Load = Pick<BenchReport['load'], 'queueDepth' | 'rate' | 'batch' | 'blockSize'>;
 
-/** Describes a load's rate or its number of calls in flight, such as `64 at once`. */
-export const callersOf = ({ rate, outstanding }: Load): string =>
-  rate !== null ? `${formatCount(rate)}/s` : outstanding === 1 ? '1 at a time' : `${formatCount(outstanding)} at once`;
+/** Describes a load's rate or its queue depth, such as `queue depth 64`. */
+export const callersOf = ({ rate, queueDepth }: Load): string =>
+  rate !== null ? `${formatCount(rate)}/s` : `queue depth ${formatCount(queueDepth)}`;
 
-/** Describes a load in a few words: its rate or calls in flight, its batch size and its value size. */
+/** Describes a load in a few words: its rate or queue depth, its batch size and its value size. */
 export const settingOf = (load: Load): string =>
-  `${callersOf(load)}, ${load.batch} per call, ${formatSize(load.valueBytes)}`;
+  `${callersOf(load)}, ${load.batch} per call, ${formatSize(load.blockSize)}`;

@@ -29,11 +29,11 @@ function curvesOf(steps: readonly BenchReport[]): Chart[] {
   const answered = steps.filter(({ result }) => result.acknowledged > 0);
   if (answered.length < 2) return [];
   const best = bestOf(steps);
-  const hasSizes = new Set(steps.map(({ load }) => load.valueBytes)).size > 1;
+  const hasSizes = new Set(steps.map(({ load }) => load.blockSize)).size > 1;
   return (['p50', 'p99'] as const).map((percentile) => {
     const points = answered.map((step) => ({
-      line: `${formatCount(step.load.batch)} per call${hasSizes ? `, ${formatCount(step.load.valueBytes)} B` : ''}`,
-      outstanding: step.load.outstanding,
+      line: `${formatCount(step.load.batch)} per call${hasSizes ? `, ${formatCount(step.load.blockSize)} B` : ''}`,
+      queueDepth: step.load.queueDepth,
       throughput: step.result.throughput,
       micros: step.result.latencyMicros[percentile],
       isChosen: step === best,
@@ -120,7 +120,7 @@ function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
     events,
     series: [{ name: title, values }],
   });
-  const written = seconds.map(({ acknowledged }) => (acknowledged * steps[0]!.load.valueBytes) / 2 ** 20);
+  const written = seconds.map(({ acknowledged }) => (acknowledged * steps[0]!.load.blockSize) / 2 ** 20);
   const latencies = seconds.map(({ p99Micros }) => p99Micros || null);
   return [chart('Written', 'MiB/s', written), chart('Latency (p99)', 'µs', latencies)];
 }
@@ -168,7 +168,7 @@ function outliersTable(steps: readonly BenchReport[]): Table {
 export function runPageOf(run: BenchRun): string {
   const { time, version, node } = run.environment;
   const steps = writesOf(run);
-  const heavy = steps.length === 1 ? steps : featuredOf(steps).filter(({ load }) => load.outstanding > 1);
+  const heavy = steps.length === 1 ? steps : featuredOf(steps).filter(({ load }) => load.queueDepth > 1);
   const named = (step: BenchReport, at: number): string =>
     run.sustained === undefined ? nameOf(step, run.steps) : at === 0 ? 'at first' : 'in the end';
   return pageOf({

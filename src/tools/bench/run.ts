@@ -24,7 +24,7 @@ import { describeEnvironment, type Environment } from './environment.ts';
 import { Reader } from './reader.ts';
 import { type BenchReport, failedCalls, isKeptUp, measureTarget, settingOf, type WorkloadName } from './report.ts';
 
-export const RUN_SCHEMA = 5;
+export const RUN_SCHEMA = 6;
 
 /** The result of `scriptorium bench`. The schema is documented in docs/reference/report-formats.md. */
 export interface BenchRun {
@@ -55,14 +55,14 @@ export interface BenchRun {
 }
 
 /** The parameters of one load. */
-export interface Step extends Pick<LoadOptions, 'outstanding' | 'batch' | 'rate' | 'seconds' | 'warmupSeconds'> {
-  readonly valueBytes: number;
+export interface Step extends Pick<LoadOptions, 'queueDepth' | 'batch' | 'rate' | 'seconds' | 'warmupSeconds'> {
+  readonly blockSize: number;
 }
 
 export interface RunOptions {
   readonly workload: WorkloadName;
   /** The share of random bytes in each value, from 0 to 1. */
-  readonly entropy: number;
+  readonly compressibility: number;
   /** Other stores. Each load is repeated on each of them, right after it ran on the subject. */
   readonly others: readonly Subject[];
   /** Whether to also measure how long writes take to reach a program that follows the subject's log. */
@@ -109,7 +109,7 @@ export const fixedLoads =
 
 /** Measures the hardware, runs the plan, and then reads back the acknowledged writes to check that none was lost. */
 export async function runPlan(subject: Subject, plan: Plan, options: RunOptions): Promise<BenchRun> {
-  const { entropy, progress } = options;
+  const { compressibility, progress } = options;
   // Aborted when all calls of a load fail. Otherwise we would keep calling a dead system, possibly for a whole day.
   const broken = new AbortController();
   const signal = AbortSignal.any([options.signal, broken.signal]);
@@ -131,7 +131,15 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
     };
     const onProgress: LoadOptions['onProgress'] = ({ lastSecond: last, failed }) =>
       last && showProgress(last.acknowledged, last.p99Micros, failed);
-    const given = { ...step, workload: reads ? 'read' : options.workload, mode, entropy, hardware, signal, onProgress };
+    const given = {
+      ...step,
+      workload: reads ? 'read' : options.workload,
+      mode,
+      compressibility,
+      hardware,
+      signal,
+      onProgress,
+    };
     const target = reads ?? subject.target(given);
     const onStart = (): void => reader?.start(performance.now());
     const report = await measureTarget(system, reader?.watch(target, step) ?? target, { ...given, onStart });

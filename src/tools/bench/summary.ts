@@ -47,10 +47,10 @@ export const timesAsMuch = (value: number, other: number | undefined): string =>
 
 /** Returns a label for a load: its rate or calls in flight, plus batch and value size if they vary among `steps`. */
 export function nameOf({ load }: Pick<BenchReport, 'load'>, steps: readonly BenchReport[]): string {
-  if (load.workload === 'read') return `${formatCounted(load.outstanding, 'reader')}, 1 MiB per call`;
-  const differs = (field: 'batch' | 'valueBytes'): boolean => steps.some((other) => other.load[field] !== load[field]);
+  if (load.workload === 'read') return `${formatCounted(load.queueDepth, 'reader')}, 1 MiB per call`;
+  const differs = (field: 'batch' | 'blockSize'): boolean => steps.some((other) => other.load[field] !== load[field]);
   const batch = differs('batch') ? `, ${load.batch} per call` : '';
-  return `${callersOf(load)}${batch}${differs('valueBytes') ? `, ${formatSize(load.valueBytes)}` : ''}`;
+  return `${callersOf(load)}${batch}${differs('blockSize') ? `, ${formatSize(load.blockSize)}` : ''}`;
 }
 
 /**
@@ -123,7 +123,7 @@ function answerTile(run: BenchRun, answer: Answer): Tile {
   const { load, result } = stepOf(run, answer);
   const inFlight = Math.ceil(((result.throughput / load.batch) * result.latencyMicros.p50) / 1e6);
   const setting = load.workload === 'read' ? nameOf({ load }, []) : settingOf(load);
-  const searched = `${name.replace(/.*: /, '')}, about ${formatCounted(inFlight, 'call')} in flight`;
+  const searched = `${name.replace(/.*: /, '')}, queue depth about ${formatCount(inFlight)}`;
   const note = isSearched(run, answer) ? searched : setting;
   return { label: labelOf(answer), value: value === 0 ? 'none' : formatIn(unit, value), note };
 }

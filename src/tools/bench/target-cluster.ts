@@ -190,7 +190,7 @@ export async function joinCluster(
   if (keepsSyntheticLoad && allowsGrowth !== true)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'this cluster takes no snapshots, so the load would stay on its disks permanently: nothing was written; pass --allow-log-growth to accept that (`bench` also needs --outstanding or --rate, and no --sustain)',
+      'this cluster takes no snapshots, so the load would stay on its disks permanently: nothing was written; pass --allow-log-growth to accept that (`bench` also needs --queue-depth or --rate, and no --sustain)',
     );
   if (archiveStats(leader)?.setting && !allowsGrowth)
     throw new ScriptoriumError(

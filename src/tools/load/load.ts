@@ -29,7 +29,7 @@ export interface Target<Answer> {
 
 export interface LoadOptions {
   /** The number of calls in flight in a closed loop. In an open loop, the maximum number. */
-  readonly outstanding: number;
+  readonly queueDepth: number;
   /** Entries per second of an open loop; null for a closed loop. */
   readonly rate: number | null;
   /** Number of entries in each call. */
@@ -189,8 +189,8 @@ class Load<Answer> {
 
   /** Makes all calls that are due at `now`, up to the limit on calls in flight. */
   #makeCalls(now: number): void {
-    const { outstanding, batch } = this.#options;
-    while (this.#dueMillis <= now && (this.#idle.length > 0 || this.#callers.length < outstanding)) {
+    const { queueDepth, batch } = this.#options;
+    while (this.#dueMillis <= now && (this.#idle.length > 0 || this.#callers.length < queueDepth)) {
       const caller = this.#idle.pop() ?? this.#addCaller();
       const isLate = this.#intervalMillis > 0 && now - this.#dueMillis >= TIMER_SLACK_MILLIS;
       caller.first = this.#sequence;

@@ -53,9 +53,9 @@ export interface Calls {
   /** Number of entries in each call. */
   readonly batch: number;
   /** Size of each value in bytes, at least 16. */
-  readonly valueBytes: number;
+  readonly blockSize: number;
   /** Share of random bytes in each value, from 0 to 1. */
-  readonly entropy: number;
+  readonly compressibility: number;
 }
 
 export interface Subject {

@@ -53,7 +53,7 @@ export interface WorkloadOptions {
    * The share of random bytes in each value, from 0 to 1. The rest is filler that compresses well. A low share thus
    * flatters a disk that compresses its data.
    */
-  readonly entropy?: number;
+  readonly compressibility?: number;
   /** Encodes the words of a command. Default: as an entry of the key-value store's log. */
   readonly encode?: (words: readonly Buffer[]) => Buffer;
 }
@@ -66,14 +66,14 @@ function randomParts(length: number): Buffer[] {
   });
 }
 
-const blankValue = (valueBytes: number): Buffer => Buffer.from(digits(0, SEQUENCE_DIGITS).padEnd(valueBytes, '.'));
+const blankValue = (blockSize: number): Buffer => Buffer.from(digits(0, SEQUENCE_DIGITS).padEnd(blockSize, '.'));
 
 /**
  * Returns a workload that copies `pattern`, an encoded command whose value starts at `offset`. In each copy, the value
- * begins with the sequence number. Of the value's remaining bytes, the fraction `entropy` is random.
+ * begins with the sequence number. Of the value's remaining bytes, the fraction `compressibility` is random.
  */
-function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: number): Workload {
-  const randomLength = Math.round(Math.max(0, valueBytes - SEQUENCE_DIGITS) * entropy);
+function valuesIn(pattern: Buffer, offset: number, blockSize: number, compressibility: number): Workload {
+  const randomLength = Math.round(Math.max(0, blockSize - SEQUENCE_DIGITS) * (1 - compressibility / 100));
   const parts = randomLength === 0 ? null : randomParts(randomLength);
   return (sequence, reused) => {
     const command = reused ?? Buffer.from(pattern);
@@ -87,23 +87,23 @@ function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: 
 
 /**
  * Returns a function that makes the value for a sequence number, always with the same bytes. Each value has
- * `valueBytes` bytes (at least 16) and starts with the sequence number, so no two are equal.
+ * `blockSize` bytes (at least 16) and starts with the sequence number, so no two are equal.
  */
-export const appendWorkload = (valueBytes: number, entropy = 0): Workload =>
-  valuesIn(blankValue(valueBytes), 0, valueBytes, entropy);
+export const appendWorkload = (blockSize: number, compressibility = 0): Workload =>
+  valuesIn(blankValue(blockSize), 0, blockSize, compressibility);
 
 /** Makes a SET command for each sequence number. Its key starts with `prefix`, and its value with that number. */
 export function keyValueWorkload(
-  valueBytes: number,
+  blockSize: number,
   prefix = 'bench:',
-  { entropy = 0, encode = encodeCommand }: WorkloadOptions = {},
+  { compressibility = 0, encode = encodeCommand }: WorkloadOptions = {},
 ): Workload {
-  const value = blankValue(valueBytes);
+  const value = blankValue(blockSize);
   // Encoding each command would be slow. So encode one command as a pattern, and make the others by overwriting its key
   // number, its sequence number and its random bytes.
   const pattern = encode([Buffer.from('SET'), Buffer.from(keyOf(prefix, 0)), value]);
   const keyOffset = pattern.indexOf(prefix) + prefix.length;
-  const withValue = valuesIn(pattern, pattern.lastIndexOf(value), valueBytes, entropy);
+  const withValue = valuesIn(pattern, pattern.lastIndexOf(value), blockSize, compressibility);
   return (sequence, reused) => {
     const command = withValue(sequence, reused);
     writeDigits(command, sequence % KEYS, keyOffset, 4);
@@ -111,9 +111,9 @@ export function keyValueWorkload(
   };
 }
 
-/** Reads the sequence number from a log entry. The value must be the last `valueBytes` bytes of the entry. */
-export function sequenceOf(command: Uint8Array, valueBytes: number): number {
-  const start = command.length - valueBytes;
+/** Reads the sequence number from a log entry. The value must be the last `blockSize` bytes of the entry. */
+export function sequenceOf(command: Uint8Array, blockSize: number): number {
+  const start = command.length - blockSize;
   let sequence = 0;
   for (let at = start; at < start + SEQUENCE_DIGITS; at += 1) sequence = 10 * sequence + (command[at]! - 48);
   return sequence;

@@ -101,7 +101,7 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
     };
     const ending = new AbortController();
     const load = runLoad(commandTarget({ service: client, command, batch: BATCH, onAcknowledged }), {
-      outstanding: CALLS_IN_FLIGHT,
+      queueDepth: CALLS_IN_FLIGHT,
       rate: null,
       batch: BATCH,
       seconds: Number.MAX_SAFE_INTEGER,

@@ -1,6 +1,6 @@
 /** Turns the report of `scriptorium tune` into sentences for the user, and into code and settings to paste. */
 
-import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
+import { formatCount, formatMicros, formatShare } from '../../base/format.ts';
 import { crowdingOf } from '../bench/summary.ts';
 import { freshSegmentsOf } from '../load/hardware.ts';
 import { keeps } from './goal.ts';
@@ -13,7 +13,7 @@ const NOISY_SPREAD = 0.1;
 
 const WITHOUT_MACHINE = 'This load ran without a state machine. Yours will add time; use --machine to include it.';
 
-const calls = (number: number): string => `${formatCounted(number, 'call')} in flight`;
+const depthInWords = (number: number): string => `queue depth ${formatCount(number)}`;
 
 /** Returns the word for what a call carries, `command` or `entry`, in the plural unless `number` is 1. */
 export const unitOf = ({ workload }: TuneReport, number = 2): string =>
@@ -24,19 +24,19 @@ export const settingInWords = (setting: Setting | null): string =>
 
 /** Explains the chosen number of calls in flight, by comparing it with half and twice as many. */
 function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): string {
-  const withCalls = (outstanding: number): Point | undefined =>
-    points.find((other) => other.batch === point.batch && other.outstanding === outstanding);
-  const half = withCalls(point.outstanding / 2);
-  const twice = withCalls(point.outstanding * 2);
+  const withCalls = (queueDepth: number): Point | undefined =>
+    points.find((other) => other.batch === point.batch && other.queueDepth === queueDepth);
+  const half = withCalls(point.queueDepth / 2);
+  const twice = withCalls(point.queueDepth * 2);
   const lost = half === undefined ? 0 : 1 - half.throughput / point.throughput;
-  const less = lost > 0 ? `half as many give ${formatShare(lost)} less throughput, and ` : '';
+  const less = lost > 0 ? `half the depth gives ${formatShare(lost)} less throughput, and ` : '';
   const more =
     twice === undefined
-      ? 'more were not tried'
+      ? 'a deeper queue was not tried'
       : keeps(goal, twice.latencyMicros)
-        ? `more calls add latency and gain less than ${formatShare(WORTH)} throughput`
-        : `twice as many do not meet ${goal?.text}`;
-  return `${calls(point.outstanding)}: ${less}${more}.`;
+        ? `a deeper queue adds latency and gains less than ${formatShare(WORTH)} throughput`
+        : `twice the depth does not meet ${goal?.text}`;
+  return `Queue depth ${formatCount(point.queueDepth)}: ${less}${more}.`;
 }
 
 /** Explains the chosen batch size, by comparing it with calls of a single command. */
@@ -55,7 +55,7 @@ function whyThisManyPerCall(report: TuneReport): string {
     goal,
   );
   const without = single?.isKept
-    ? `with one per call, the best is ${formatCount(single.point.throughput)}/s, at ${calls(single.point.outstanding)}`
+    ? `with one per call, the best is ${formatCount(single.point.throughput)}/s, at ${depthInWords(single.point.queueDepth)}`
     : `with one per call, no number of calls meets ${goal?.text}`;
   return `${perCall}: ${without}.`;
 }
@@ -101,8 +101,8 @@ export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRu
   return found;
 }
 
-export const loadInWords = (report: TuneReport, { outstanding, batch }: Load): string =>
-  `${calls(outstanding)} with ${formatCount(batch)} ${unitOf(report, batch)} each`;
+export const loadInWords = (report: TuneReport, { queueDepth, batch }: Load): string =>
+  `${depthInWords(queueDepth)} with ${formatCount(batch)} ${unitOf(report, batch)} per call`;
 
 export function summaryOf(report: TuneReport): readonly string[] {
   const { point, isKept } = report.choice;
@@ -127,7 +127,7 @@ const refused = (error) => (isRefusal(error) ? console.warn(error.code) : Promis
 
 /** Returns sample code that makes calls with the chosen batch size and number of calls in flight. */
 export function codeOf(report: TuneReport): string {
-  const { outstanding, batch } = report.choice.point;
+  const { queueDepth, batch } = report.choice.point;
   const { workload } = report;
   const unit = unitOf(report, batch);
   const next = batch === 1 ? `next()` : `next(${batch})`;
@@ -144,7 +144,7 @@ export function codeOf(report: TuneReport): string {
   for (let ${unit} = ${next}; ${unit} !== null; ${unit} = ${next})
     await ${call};
 }
-await Promise.all(Array.from({ length: ${outstanding} }, caller)); // ${calls(outstanding)}`;
+await Promise.all(Array.from({ length: ${queueDepth} }, caller)); // ${depthInWords(queueDepth)}`;
 }
 
 /** Returns the lines to add to the servers' settings file, or null if nothing should be added. */

@@ -7,7 +7,7 @@ import { type Goal, keeps } from './goal.ts';
 
 export interface Load {
   /** Calls in flight. */
-  readonly outstanding: number;
+  readonly queueDepth: number;
   /** Commands per call. */
   readonly batch: number;
 }
@@ -32,7 +32,7 @@ export interface LoadChoice {
 /** More calls in flight, or a change of settings, is recommended only if throughput rises by more than this share. */
 export const WORTH = 0.05;
 
-const inFlight = ({ outstanding, batch }: Point): number => outstanding * batch;
+const inFlight = ({ queueDepth, batch }: Point): number => queueDepth * batch;
 
 const minBy = (points: readonly Point[], metric: (point: Point) => number): Point | undefined =>
   points.toSorted((left, right) => metric(left) - metric(right) || left.batch - right.batch)[0];
@@ -72,19 +72,19 @@ export function contendersOf(points: readonly Point[], goal: Goal): readonly Poi
 }
 
 export const isSameLoad = (left: Load, right: Load): boolean =>
-  left.outstanding === right.outstanding && left.batch === right.batch;
+  left.queueDepth === right.queueDepth && left.batch === right.batch;
 
 /**
  * Returns whether a load has far too many calls in flight: over four times the number that was enough for the best
  * throughput at the same batch size. Such a load is not worth measuring: the extra calls only wait in a queue, and the
  * measurement takes a long time.
  */
-export function isFarBeyond({ outstanding, batch }: Load, points: readonly Point[]): boolean {
+export function isFarBeyond({ queueDepth, batch }: Load, points: readonly Point[]): boolean {
   const enough = chooseLoad(
     points.filter((point) => point.batch === batch),
     null,
   );
-  return enough !== null && outstanding > 4 * enough.point.outstanding;
+  return enough !== null && queueDepth > 4 * enough.point.queueDepth;
 }
 
 /** Returns the points that no other point beats in both throughput and latency, in order of rising throughput. */

@@ -65,7 +65,7 @@ function curvesOf(report: TuneReport): Chart {
     .toSorted((left, right) => left.batch - right.batch)
     .map((point) => ({
       line: perCall(point.batch),
-      outstanding: point.outstanding,
+      queueDepth: point.queueDepth,
       throughput: point.throughput,
       micros: point.latencyMicros[percentile],
       isChosen: isSameLoad(point, choice.point),
@@ -82,9 +82,9 @@ function heatMap(report: TuneReport): Table {
   const percentile = goal?.percentile ?? 'p50';
   const batches = distinct(points.map(({ batch }) => batch));
   const max = Math.max(...points.map(({ throughput }) => throughput));
-  const rows = distinct(points.map(({ outstanding }) => outstanding)).map((outstanding) => ({
-    outstanding,
-    cells: batches.map((batch) => points.find((point) => point.batch === batch && point.outstanding === outstanding)),
+  const rows = distinct(points.map(({ queueDepth }) => queueDepth)).map((queueDepth) => ({
+    queueDepth,
+    cells: batches.map((batch) => points.find((point) => point.batch === batch && point.queueDepth === queueDepth)),
   }));
   const cell = (point: Point): string =>
     `${isSameLoad(point, choice.point) ? '→ ' : ''}${formatCount(point.throughput)}/s\n${formatMicros(point.latencyMicros[percentile])}`;
@@ -92,9 +92,9 @@ function heatMap(report: TuneReport): Table {
     title: 'All loads',
     isHalf: true,
     note: `Throughput, and below it the latency (${percentileOf(report)}). The stronger the colour, the more throughput. → is the choice.`,
-    head: ['calls in flight', ...batches.map(perCall)],
-    rows: rows.map(({ outstanding, cells }) => [
-      formatCount(outstanding),
+    head: ['queue depth', ...batches.map(perCall)],
+    rows: rows.map(({ queueDepth, cells }) => [
+      formatCount(queueDepth),
       ...cells.map((point) => (point === undefined ? '' : cell(point))),
     ]),
     shades: rows.map(({ cells }) => [0, ...cells.map((point) => (point?.throughput ?? 0) / max)]),
@@ -104,8 +104,8 @@ function heatMap(report: TuneReport): Table {
 export function pageOfTuning(report: TuneReport): string {
   const file = settingsFileOf(report);
   return pageOf({
-    title: `Tuning of batch sizes and calls in flight${onHosts(report.hardware)}`,
-    subtitle: `${isMachine(report) ? 'your state machine' : `${report.workload}, values of ${formatCount(report.valueBytes)} B`}; ${report.environment.time.slice(0, 16).replace('T', ' ')} UTC`,
+    title: `Tuning of batch sizes and queue depth${onHosts(report.hardware)}`,
+    subtitle: `${isMachine(report) ? 'your state machine' : `${report.workload}, values of ${formatCount(report.blockSize)} B`}; ${report.environment.time.slice(0, 16).replace('T', ' ')} UTC`,
     tiles: tilesOf(report),
     warnings: warningsOf(report),
     charts: [curvesOf(report)],

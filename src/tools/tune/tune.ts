@@ -39,7 +39,7 @@ import {
 import { LEASE_MILLIS, ownerOf, SETTINGS, type Setting } from './settings.ts';
 import { type Range, rangeOfMedian, spread } from './statistics.ts';
 
-const TUNE_SCHEMA = 2;
+const TUNE_SCHEMA = 3;
 
 /** A system under test whose settings can be changed between measurements. */
 export interface Tunable extends Subject {
@@ -62,7 +62,7 @@ export interface TuneOptions {
    */
   readonly keep?: ((setting: Setting) => Promise<void>) | undefined;
   readonly goal: Goal;
-  readonly valueBytes: number;
+  readonly blockSize: number;
   /** The approximate duration of the whole tuning. */
   readonly seconds: number;
   /** Aborting ends the measurement and keeps the results so far. If there are none, `run` rejects with ABORTED. */
@@ -126,7 +126,7 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly schema: number;
   /** The latency goal. Null means that the tuning sought the highest throughput at any latency. */
   readonly goal: Goal;
-  readonly valueBytes: number;
+  readonly blockSize: number;
   /** The measured throughput and latency of each load. */
   readonly points: readonly Point[];
   readonly choice: LoadChoice;
@@ -178,7 +178,7 @@ const SETTLING_PART = 0.4;
 const LIMIT_PART = 0.01;
 
 const BATCHES = [1, 8, 64, 512];
-const MAX_OUTSTANDING = 4096;
+const MAX_QUEUE_DEPTH = 4096;
 const MAX_BYTES_PER_CALL = 1024 * 1024;
 /** The approximate overhead of one command in a batch, in addition to its value. */
 const BYTES_AROUND_VALUE = 48;
@@ -187,13 +187,13 @@ const BYTES_AROUND_VALUE = 48;
 export const isMachine = ({ workload }: Pick<Tunable, 'workload'>): boolean => ['typed', 'bytes'].includes(workload);
 
 /** Returns the grid of loads to try: each batch size with 1, 2, 4, … calls in flight, up to the limits on bytes. */
-export function loadsFor(valueBytes: number, batches = BATCHES): readonly Load[] {
+export function loadsFor(blockSize: number, batches = BATCHES): readonly Load[] {
   const loads: Load[] = [];
   for (const batch of batches)
-    for (let outstanding = 1; outstanding <= MAX_OUTSTANDING; outstanding *= 2) {
-      const callBytes = batch * (valueBytes + BYTES_AROUND_VALUE);
+    for (let queueDepth = 1; queueDepth <= MAX_QUEUE_DEPTH; queueDepth *= 2) {
+      const callBytes = batch * (blockSize + BYTES_AROUND_VALUE);
       if (batch > 1 && callBytes > MAX_BYTES_PER_CALL) continue;
-      if (outstanding === 1 || outstanding * callBytes <= MAX_BYTES_IN_FLIGHT) loads.push({ outstanding, batch });
+      if (queueDepth === 1 || queueDepth * callBytes <= MAX_BYTES_IN_FLIGHT) loads.push({ queueDepth, batch });
     }
   return loads;
 }
@@ -276,7 +276,7 @@ export class Tuning {
   }
 
   async run(): Promise<TuneReport> {
-    const { subject, goal, valueBytes, seconds } = this.#options;
+    const { subject, goal, blockSize, seconds } = this.#options;
     const environment = describeEnvironment(subject.system); // before the tuning itself raises the load average
     const hardware = await subject.system.hardware();
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
@@ -284,8 +284,8 @@ export class Tuning {
     this.#start = performance.now();
     const readCpu = startCpuMeter(subject.system.pids);
     this.#reportProgress('warming up');
-    await this.#measure(new Series({ outstanding: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
-    const loads = loadsFor(valueBytes, isMachine(subject) ? [1] : BATCHES);
+    await this.#measure(new Series({ queueDepth: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
+    const loads = loadsFor(blockSize, isMachine(subject) ? [1] : BATCHES);
     const sweep = loads.map((load) => new Series(load));
     const swept = (): readonly Point[] => pointsOf(sweep);
     await this.#takeTurns(sweep, SWEEP_UNTIL, ({ load, point }) => {
@@ -312,7 +312,7 @@ export class Tuning {
     // The chosen load has just enough calls in flight to saturate the servers with their default settings. A better
     // setting could not show its gain at that load. So compare the settings with twice as many calls in flight, if that
     // load still meets the goal.
-    const twice = points.find((it) => isSameLoad(it, { ...choice.point, outstanding: 2 * choice.point.outstanding }));
+    const twice = points.find((it) => isSameLoad(it, { ...choice.point, queueDepth: 2 * choice.point.queueDepth }));
     const tried = twice !== undefined && keeps(goal, twice.latencyMicros) ? twice : choice.point;
     this.#fitWindowTo(tried.latencyMicros.p50);
     const limit = await this.#limitOf(choice.point, hardware);
@@ -326,7 +326,7 @@ export class Tuning {
       workload: subject.workload,
       isRunning: subject.isRunning,
       goal,
-      valueBytes,
+      blockSize,
       points,
       choice: isBetter ? { ...choice, point: tried } : choice,
       limit,
@@ -370,17 +370,17 @@ export class Tuning {
   }
 
   #targetOf({ batch }: Load): Target<unknown> {
-    const { subject, valueBytes } = this.#options;
-    this.#targets[batch] ??= subject.target({ batch, valueBytes, entropy: 1 });
+    const { subject, blockSize } = this.#options;
+    this.#targets[batch] ??= subject.target({ batch, blockSize, compressibility: 0 });
     return this.#targets[batch];
   }
 
   /** Runs the load once more to find its bottleneck. Resolves to null if the bottleneck is unknown. */
   #limitOf(load: Load, hardware: Hardware): Promise<Limit | null> {
-    const { subject, seconds, valueBytes } = this.#options;
+    const { subject, seconds, blockSize } = this.#options;
     const workload = isMachine(subject) ? 'machine' : 'append';
     const window = { rate: null, warmupSeconds: 0, seconds: Math.max(this.#shortestWindow, 1, seconds * LIMIT_PART) };
-    const options = { ...load, ...window, mode: subject.mode, valueBytes, hardware, signal: this.#signal };
+    const options = { ...load, ...window, mode: subject.mode, blockSize, hardware, signal: this.#signal };
     return this.#attempt(async () => {
       const { limit } = await measureTarget(subject.system, this.#targetOf(load), { ...options, workload });
       return limit.kind === 'unknown' ? null : limit;
@@ -459,7 +459,7 @@ export class Tuning {
         if (!worthwhile(series)) continue;
         const { load, setting } = series;
         const suffix = setting === null ? '' : `, ${setting.option} ${setting.value}`;
-        this.#reportProgress(`round ${round}: ${load.outstanding} in flight, ${load.batch} per call${suffix}`);
+        this.#reportProgress(`round ${round}: queue depth ${load.queueDepth}, ${load.batch} per call${suffix}`);
         // Apply the defaults explicitly too, so that every window of a comparison starts in the same way.
         if (all.some((it) => it.setting !== null)) await this.#attempt(() => this.#options.subject.use(setting));
         await this.#measure(series, window * SETTLING_PART, window);

@@ -152,7 +152,7 @@ async function fiveCommands(hosts: Hosts, stressOptions: string): Promise<string
   const began = performance.now();
   await operator.fleetUp();
   await operator.run(
-    `bench ${CLUSTER} --outstanding 1 --seconds 3 --warmup-seconds 1 --out bench.json --html bench.html`,
+    `bench ${CLUSTER} --queue-depth 1 --seconds 3 --warmup-seconds 1 --out bench.json --html bench.html`,
   );
   const seconds = secondsSince(began);
   console.log(`  the first report came after ${seconds} s; the bar is ${FIRST_REPORT_SECONDS} s`);

@@ -53,7 +53,7 @@ export async function movedLead(hosts: Hosts): Promise<void> {
   const stopWorker = (host: Host) => hosts.run(host, `${IN_FOLDER}; sh run/w?.sh stop`);
   await stopWorker(hosts.all[0]!);
   const leader = await leaderOf(hosts, operator);
-  const bench = operator.start(`bench ${CLUSTER} --outstanding 1 --seconds 10 --html bench.html`);
+  const bench = operator.start(`bench ${CLUSTER} --queue-depth 1 --seconds 10 --html bench.html`);
   await until('the load', () => / failed$/m.test(bench.printed.stderr) || undefined);
   await stopWorker(leader);
   const { stdout, stderr } = await bench.finished;

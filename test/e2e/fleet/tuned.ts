@@ -19,7 +19,7 @@ export async function tuned(hosts: Hosts): Promise<void> {
   writeFileSync(join(home, 'settings.toml'), MINE);
   await operator.fleetUp();
 
-  const apply = `tune ${CLUSTER} --apply --seconds 40 --value-bytes 64`;
+  const apply = `tune ${CLUSTER} --apply --seconds 40 --block-size 64`;
   writeFileSync(join(home, 'settings.toml'), `${MINE}snapshot-log-mib = 64\n`);
   assert.match((await operator.start(apply).finished).stderr, /run `fleet upgrade`.*Nothing was measured/);
   writeFileSync(join(home, 'settings.toml'), MINE);

@@ -30,7 +30,7 @@ test('bench loads a typed machine, and reports its commands and refusals', async
     export default defineMachine({ name: 'two', state: () => ({}), commands: (command) => ({
       yes: command(() => 1), no: command(() => { throw new Refusal('NO'); }) }) });`);
   const out = join(temporaryDirectory(), 'run.json');
-  const given = `--outstanding 2 --seconds 1 --warmup-seconds 0 --scribe-count 1 --allow-buffered --base-port ${await reservePortBlock()}`;
+  const given = `--queue-depth 2 --seconds 1 --warmup-seconds 0 --scribe-count 1 --allow-buffered --base-port ${await reservePortBlock()}`;
   const { stdout, stderr } = await scriptorium('bench', '--machine', machine, '--out', out, ...given.split(' '));
   assert.match(
     stdout,

@@ -17,7 +17,7 @@ const around = (millis: number, length = 24): number[] =>
 
 const contender = async (name: string, millis: readonly number[], callsPerSecond = 100): Promise<Contender> => ({
   name,
-  run: await madeUpRun({ outstanding: 64, callsPerSecond, millis }),
+  run: await madeUpRun({ queueDepth: 64, callsPerSecond, millis }),
 });
 
 const steady = await contender('steady', around(10));

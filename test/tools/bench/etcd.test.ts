@@ -11,8 +11,8 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
 test('etcd stores single puts and batches', { skip: missing('etcd') }, async () => {
   const folder = temporaryDirectory();
   const etcd = await startEtcd(folder);
-  const put = (first: number, batch: number, valueBytes: number): Promise<unknown> =>
-    etcd.target({ batch, valueBytes, entropy: 0 }).caller()(first, performance.now());
+  const put = (first: number, batch: number, blockSize: number): Promise<unknown> =>
+    etcd.target({ batch, blockSize, compressibility: 100 }).caller()(first, performance.now());
   try {
     await put(0, 1, 20_000);
     await put(1, 2, 16);

@@ -13,7 +13,7 @@ const withScribes = (...changes: Partial<ScribeHardware>[]): Hardware => ({
 
 /** Finds the limit of a load whose calls take 6 ms. `changes` is keyed by process id; null means no answer. */
 function limitWith(changes: Record<string, Partial<Utilization> | null>, hardware = HARDWARE) {
-  const step = madeUpStep({ outstanding: 6, millis: [6], callsPerSecond: 1000 });
+  const step = madeUpStep({ queueDepth: 6, millis: [6], callsPerSecond: 1000 });
   const utilization = step.utilization.flatMap((it) => (changes[it.id] === null ? [] : { ...it, ...changes[it.id] }));
   return limitOf({ ...step, utilization }, hardware);
 }
@@ -85,7 +85,7 @@ test('nearer hosts are advised only if there are several', () => {
 
 test('a missed p99 is blamed on a busy thread only near peak throughput and without disk stalls', () => {
   const step = {
-    ...madeUpStep({ outstanding: 6, millis: [2, 2, 90], callsPerSecond: 10 }),
+    ...madeUpStep({ queueDepth: 6, millis: [2, 2, 90], callsPerSecond: 10 }),
     limit: limit('leader', ''),
   };
   const stalled = { ...step, utilization: step.utilization.map((it) => ({ ...it, stages: syncsOf(80_000) })) };
@@ -114,7 +114,7 @@ test('saturated bandwidth is still found when a scribe does not answer', () => {
 });
 
 test('the hardware is not blamed for a load whose calls fail', () => {
-  const made = madeUpStep({ outstanding: 1, millis: [0.25], callsPerSecond: 10 });
+  const made = madeUpStep({ queueDepth: 1, millis: [0.25], callsPerSecond: 10 });
   const step = { ...made, result: { ...made.result, errors: { NO_SPACE: 900 } } };
   const { what } = whyMissed({ ...step, limit: limitOf(step, HARDWARE) }, step, HARDWARE, 50_000);
   assert.equal(what, 'cannot be told: calls failed with NO_SPACE');

@@ -9,7 +9,7 @@ import type { Hardware } from '../../../src/tools/load/hardware.ts';
 import { Recorder } from '../../../src/tools/load/recorder.ts';
 
 export interface MadeUpStep {
-  readonly outstanding: number;
+  readonly queueDepth: number;
   /** Milliseconds that each call takes in each second. */
   readonly millis: readonly number[];
   readonly callsPerSecond: number;
@@ -41,7 +41,7 @@ export function syncsOf(micros: number): ReturnType<Stages['summary']> {
 
 let made = 0;
 
-export function madeUpStep({ outstanding, millis, callsPerSecond }: MadeUpStep): BenchReport {
+export function madeUpStep({ queueDepth, millis, callsPerSecond }: MadeUpStep): BenchReport {
   const recorder = new Recorder(0);
   for (const [second, each] of millis.entries())
     for (let call = 0; call < callsPerSecond; call += 1) {
@@ -56,7 +56,15 @@ export function madeUpStep({ outstanding, millis, callsPerSecond }: MadeUpStep):
   ];
   return {
     time: new Date(Date.UTC(2026, 0, 2, 3, made++)).toISOString(),
-    load: { workload: 'append', mode: 'embedded', outstanding, rate: null, batch: 1, valueBytes: 256, entropy: 1 },
+    load: {
+      workload: 'append',
+      mode: 'embedded',
+      queueDepth,
+      rate: null,
+      batch: 1,
+      blockSize: 256,
+      compressibility: 0,
+    },
     result: recorder.finish(),
     samples: millis.map(() => ({ cpuSeconds: 1, othersShare: 0, blockedMicros: 0 })),
     events: [],

@@ -14,7 +14,7 @@ for (const name of ['lmdb', 'level'] as const)
   test(`${name} takes single entries and batches, and its files are removed`, async () => {
     const subject = await openOther(name, folder);
     for (const batch of [1, 10]) {
-      const target = subject.target({ batch, valueBytes: 64, entropy: 1 });
+      const target = subject.target({ batch, blockSize: 64, compressibility: 0 });
       await target.caller()(0, performance.now());
     }
     await subject.close();
@@ -33,13 +33,13 @@ test('opening a store that is not installed fails with Unavailable and leaves no
 });
 
 test('the table shows each other store below the same load, with a ratio', async () => {
-  const one = { outstanding: 1, callsPerSecond: 100, millis: [1] };
-  const many = { outstanding: 64, callsPerSecond: 300, millis: [1] };
+  const one = { queueDepth: 1, callsPerSecond: 100, millis: [1] };
+  const many = { queueDepth: 64, callsPerSecond: 300, millis: [1] };
   const other = madeUpStep({ ...many, callsPerSecond: 100 });
   const run = { ...(await madeUpRun(one, many)), others: [{ ...other, load: { ...other.load, mode: 'lmdb' } }] };
   assert.deepEqual(
     statsTable(run).rows.map(([name]) => name),
-    ['1 at a time', '64 at once', '  lmdb'],
+    ['queue depth 1', 'queue depth 64', '  lmdb'],
   );
-  assert.deepEqual(ratiosOf(run), ['64 at once: writes/s are 3.00 × lmdb']);
+  assert.deepEqual(ratiosOf(run), ['queue depth 64: writes/s are 3.00 × lmdb']);
 });

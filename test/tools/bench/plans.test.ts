@@ -13,7 +13,7 @@ import { ownReading } from '../../../src/tools/load/subject.ts';
 import { DISK, HARDWARE, madeUpRun, madeUpStep } from './made-up-run.ts';
 
 const [fast, slow] = [1, 100].map((millis) =>
-  madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [millis, millis, millis] }),
+  madeUpStep({ queueDepth: 1, callsPerSecond: 1, millis: [millis, millis, millis] }),
 );
 
 /** The outcome of a trial: true if fast, false if overloaded, or its p99 in milliseconds with a fast median. */
@@ -84,7 +84,7 @@ test('a p99 that is near the goal at any rate, as over a long link, does not wid
 });
 
 test('a rate from trials of a second has no range, so that no comparison trusts it', async () => {
-  const brief = madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [1] });
+  const brief = madeUpStep({ queueDepth: 1, callsPerSecond: 1, millis: [1] });
   assert.equal((await search((rate) => rate <= 16_000, brief)).range, null);
 });
 
@@ -117,7 +117,7 @@ test('a sustained load blames disk bandwidth only after a drop, and points to th
       note() {},
       async measure() {
         const calls = run.steps.length < 4 ? 1000 : callsPerSecond;
-        run.steps.push(madeUpStep({ outstanding: 64, callsPerSecond: calls, millis: [0.5] }));
+        run.steps.push(madeUpStep({ queueDepth: 64, callsPerSecond: calls, millis: [0.5] }));
         return run.steps.at(-1)!;
       },
     });
@@ -135,7 +135,7 @@ test('a search waits a limited time while the state is rebuilt for a snapshot', 
     const reading = ownReading();
     const readings = async () => [{ ...reading, usage: { ...reading.usage, isRebuilding: ++asked <= rebuilding } }];
     const unanswered = { ...fast!, result: { ...fast!.result, acknowledged: 0 } };
-    await curves({ p99Micros: 1, seconds: 2.4, calls: [{ batch: 1, valueBytes: 16 }] })({
+    await curves({ p99Micros: 1, seconds: 2.4, calls: [{ batch: 1, blockSize: 16 }] })({
       run: await madeUpRun(),
       system: { ...UNOBSERVED, readings },
       workload: 'append',
@@ -155,9 +155,15 @@ test('a run ends with the first load that has only failures, and reports them', 
   const refuse = () => Promise.reject(new ScriptoriumError('NO_SPACE', 'the disk is full'));
   const target = () => ({ caller: () => refuse, acknowledged() {} });
   const subject = { mode: 'full', system: UNOBSERVED, target, readBack: refuse, async close() {} };
-  const plan = sustain({ outstanding: 1, batch: 1, valueBytes: 16, rate: null, seconds: 3, warmupSeconds: 0 });
+  const plan = sustain({ queueDepth: 1, batch: 1, blockSize: 16, rate: null, seconds: 3, warmupSeconds: 0 });
   const silent = { note() {}, progress() {}, signal: new AbortController().signal };
-  const run = await runPlan(subject, plan, { ...silent, workload: 'append', entropy: 0, others: [], reader: false });
+  const run = await runPlan(subject, plan, {
+    ...silent,
+    workload: 'append',
+    compressibility: 100,
+    others: [],
+    reader: false,
+  });
   assert.deepEqual([run.steps.length, run.isComplete], [1, false]);
   assert.match(describeRun(run), /Calls failed.*NO_SPACE/);
 });

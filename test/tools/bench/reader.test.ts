@@ -10,7 +10,7 @@ import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const folder = temporaryDirectory();
 
-const CALLS = { batch: 3, valueBytes: 64, entropy: 1 };
+const CALLS = { batch: 3, blockSize: 64, compressibility: 0 };
 const MINUTE_MILLIS = 60_000;
 
 /** Makes two calls to a journal. The first is due before the measurement begins, and the second is a minute late. */

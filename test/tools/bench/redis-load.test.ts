@@ -35,7 +35,7 @@ test('a key-value load', async (context) => {
     verify: true,
   };
   const subject = await keyValueSubject(options);
-  const target = subject.target({ batch: 10, valueBytes: 64, entropy: 0.5 });
+  const target = subject.target({ batch: 10, blockSize: 64, compressibility: 50 });
   const call = target.caller();
   for (const first of [0, 10, 20]) target.acknowledged(await call(first, performance.now()), first);
   await context.test('reads back every key that it wrote', async () => {

@@ -8,17 +8,17 @@ import { runPageOf } from '../../../src/tools/bench/run-page.ts';
 import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
 import { madeUpRun } from './made-up-run.ts';
 
-const one = { outstanding: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] };
-const many = { outstanding: 512, callsPerSecond: 300, millis: [4, 8, 4] };
+const one = { queueDepth: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] };
+const many = { queueDepth: 512, callsPerSecond: 300, millis: [4, 8, 4] };
 const run = await madeUpRun(one, many);
 
 test('the terminal output shows the results, the hardware and the ratios to the disk', () => {
   const text = describeRun(run);
   assert.ok(Math.max(...text.split('\n').map((line) => line.length)) <= 110, text);
-  assert.match(text, /^1 at a time +100 +0\.02 +400 µs +2\.00 +400 µs /m);
+  assert.match(text, /^queue depth 1 +100 +0\.02 +400 µs +2\.00 +400 µs /m);
   assert.match(text, /^vm2 +16 × one .* ext4 +nvme0n1 \(Samsung SSD 990, write back, FUA\)$/m);
-  assert.match(text, /^Throughput +300\/s: 512 at once, 1 per call, 256 B/m);
-  assert.match(text, /^Limit: 512 at once +The disks' latency: made up\. What would help/m);
+  assert.match(text, /^Throughput +300\/s: queue depth 512, 1 per call, 256 B/m);
+  assert.match(text, /^Limit: queue depth 512 +The disks' latency: made up\. What would help/m);
   assert.match(text, /^Verdict +✓ Verified: 1,200 of 1,200 /m);
 });
 
@@ -28,7 +28,7 @@ test('HdrHistogram reads every call from an interval log', () => {
   assert.equal(reader.nextIntervalHistogram(), null);
   assert.deepEqual(
     seconds.map((histogram) => [histogram?.tag, histogram?.totalCount]),
-    [...Array(3).fill(['1-at-a-time', 100]), ...Array(3).fill(['512-at-once', 300])],
+    [...Array(3).fill(['queue-depth-1', 100]), ...Array(3).fill(['queue-depth-512', 300])],
   );
 });
 
@@ -58,9 +58,9 @@ test('a browser draws every series of every chart', NEEDS_BROWSER, () =>
       [
         ['1 per call'],
         ['1 per call'],
-        ['1 at a time', '512 at once'],
-        ['1 at a time', '512 at once'],
-        ['1 at a time', '512 at once', 'the disk alone'],
+        ['queue depth 1', 'queue depth 512'],
+        ['queue depth 1', 'queue depth 512'],
+        ['queue depth 1', 'queue depth 512', 'the disk alone'],
       ],
     );
     const numberCell = page.locator('td.number').first();

@@ -17,7 +17,7 @@ test('a caller sends to the shards in turn, and needs no more buffers than for o
   const shards = new Map([1, 2, 3].map((shard) => [shard, serviceOf(shard)]));
   const cluster = { shards, local: null } as unknown as TargetCluster;
   const subject = appendSubject({ cluster, mode: 'client', prefix: null, verify: false });
-  const call = (await subject.target({ batch: 2, valueBytes: 64 } as Calls)).caller();
+  const call = (await subject.target({ batch: 2, blockSize: 64 } as Calls)).caller();
   for (const first of [0, 2, 4, 6]) await call(first, 0);
   assert.deepEqual(reached, [1, 2, 3, 1]);
   assert.equal(buffers.size, 2);

@@ -100,7 +100,7 @@ async function bench(context: TestContext, starved: Starved, plan: readonly stri
   });
 }
 
-const LARGER = ['--value-bytes', '8192'];
+const LARGER = ['--block-size', '8192'];
 /** Only the cases that starve a disk depend on the number of scribes. */
 const ONE_SCRIBE = { scribes: 1, format: SMALL_SEGMENTS };
 
@@ -129,7 +129,7 @@ const CASES: readonly (readonly [string, Starved, ...Limit['kind'][]])[] = [
 
 describe('bench names the limit', { skip: noLazyDisk() ?? false }, () => {
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --require "${BUSY_LOOP}"`;
-  const plan = budget(['--outstanding', '128', '--seconds', '2', '--warmup-seconds', '1'], ['--seconds', '30']);
+  const plan = budget(['--queue-depth', '128', '--seconds', '2', '--warmup-seconds', '1'], ['--seconds', '30']);
   const untold: string[] = [];
 
   for (const [name, starved, ...right] of CASES)
@@ -149,7 +149,7 @@ describe('bench names the limit', { skip: noLazyDisk() ?? false }, () => {
   test('in most of the cases above', () => assert.ok(untold.length <= budget(3, 1), untold.join('\n')));
 
   test('and the time of the drop when a disk is throttled midway', async (context) => {
-    const run = await bench(context, { diskCappedAt: /^[4-9] s / }, ['--sustain', '0.15', '--outstanding', '16']);
+    const run = await bench(context, { diskCappedAt: /^[4-9] s / }, ['--sustain', '0.15', '--queue-depth', '16']);
     if (run === null) return;
     const [before, after] = run.answers.filter(({ unit }) => unit === 'bytes/s');
     const told = JSON.stringify([run.sustained?.dropSecond, before, after]);

@@ -8,7 +8,7 @@ import { warningsOf } from '../../../src/tools/bench/summary.ts';
 import type { SystemSample } from '../../../src/tools/bench/system-samples.ts';
 import { DISK, HARDWARE, madeUpRun, madeUpStep, syncsOf } from './made-up-run.ts';
 
-const run = await madeUpRun({ outstanding: 1, millis: [1], callsPerSecond: 10 });
+const run = await madeUpRun({ queueDepth: 1, millis: [1], callsPerSecond: 10 });
 const warnings = (change: Partial<typeof run>): string => warningsOf({ ...run, ...change }).join();
 
 test('a run warns when other programs used the processors', () => {
@@ -21,7 +21,7 @@ test('a run warns of steal time', () => {
     it.id === 'c' ? { ...it, processors: { busy: 0.5, stolen: 0.12 } } : it,
   );
   assert.match(warnings({ steps: [{ ...run.steps[0]!, utilization }] }), /^The hypervisor took up to 12 % .* of vm3/);
-  const missed = { ...madeUpStep({ outstanding: 1, millis: [90, 90, 90], callsPerSecond: 1 }), utilization };
+  const missed = { ...madeUpStep({ queueDepth: 1, millis: [90, 90, 90], callsPerSecond: 1 }), utilization };
   assert.match(warnings({ p99Micros: 50_000, steps: [...run.steps, missed] }), /^The hypervisor took up to 12 %/);
 });
 
@@ -73,7 +73,7 @@ test('stagesBetween covers only the batches between two statuses', () => {
 
 /** The calls of 00:42 and 00:43 take 200 ms, all others 2. */
 const millis = Array.from({ length: 60 }, (_, second) => (second === 42 || second === 43 ? 200 : 2));
-const stalled = madeUpStep({ outstanding: 64, callsPerSecond: 10, millis });
+const stalled = madeUpStep({ queueDepth: 64, callsPerSecond: 10, millis });
 
 const seeing = (seen: Partial<SystemSample>, from = 42, to = 43): BenchReport => ({
   ...stalled,

@@ -8,9 +8,9 @@ import { tilesOf } from '../../../src/tools/bench/summary.ts';
 import { madeUpRun } from './made-up-run.ts';
 
 const run = await madeUpRun(
-  { outstanding: 1, callsPerSecond: 100, millis: [0.4] },
-  { outstanding: 64, callsPerSecond: 290, millis: [2] },
-  { outstanding: 512, callsPerSecond: 300, millis: [16] },
+  { queueDepth: 1, callsPerSecond: 100, millis: [0.4] },
+  { queueDepth: 64, callsPerSecond: 290, millis: [2] },
+  { queueDepth: 512, callsPerSecond: 300, millis: [16] },
 );
 const shown = (given: BenchRun, label: string): string | undefined =>
   tilesOf(given).find((tile) => tile.label === label)?.value;
@@ -39,9 +39,9 @@ test('the verdict reports failed calls and lost writes', () => {
 });
 
 test('a curve connects its loads in the order of calls in flight, even where throughput falls', () => {
-  const point = (line: string, outstanding: number, throughput: number) => ({
+  const point = (line: string, queueDepth: number, throughput: number) => ({
     line,
-    outstanding,
+    queueDepth,
     throughput,
     micros: 100,
     isChosen: false,

@@ -13,7 +13,7 @@ const LONGER_THAN_THE_LOAD_MILLIS = 1300;
 async function loadStallingTarget(rate: number | null, stallMillis = STALL_MILLIS): Promise<Recorded> {
   const answer = (first: number): Promise<void> => (first === 10 ? delay(stallMillis) : delay(1));
   const target = { caller: () => answer, acknowledged: () => undefined };
-  return await runLoad(target, { outstanding: 1, rate, batch: 1, seconds: 1, warmupSeconds: 0 });
+  return await runLoad(target, { queueDepth: 1, rate, batch: 1, seconds: 1, warmupSeconds: 0 });
 }
 
 test('an open loop counts the calls that a stall delays, a closed loop only the one that stalls', async () => {
@@ -27,14 +27,14 @@ test('an open loop counts the calls that a stall delays, a closed loop only the 
 
 test('every second is reported, the last one too', async () => {
   const target = { caller: () => () => delay(1), acknowledged: () => undefined };
-  const { perSecond } = await runLoad(target, { outstanding: 1, rate: null, batch: 1, seconds: 1, warmupSeconds: 0 });
+  const { perSecond } = await runLoad(target, { queueDepth: 1, rate: null, batch: 1, seconds: 1, warmupSeconds: 0 });
   assert.equal(perSecond.length, 1);
 });
 
 test('an unanswered call counts as failed, with its whole waiting time as latency', async () => {
   const answer = (first: number): Promise<void> => (first === 3 ? new Promise(() => {}) : delay(1));
   const target = { caller: () => answer, acknowledged: () => undefined };
-  const options = { outstanding: 2, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, timeoutSeconds: 0.1 };
+  const options = { queueDepth: 2, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, timeoutSeconds: 0.1 };
   const { errors, latencyMicros, openAtEnd } = await runLoad(target, options);
   assert.deepEqual(errors, { DEADLINE_EXCEEDED: 1 });
   assert.ok(openAtEnd >= 1);
@@ -52,7 +52,7 @@ test('a call that fails after the load was stopped does not count as a failure',
   const open = new Promise((_, reject) => {
     fail = reject;
   });
-  const options = { outstanding: 1, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, signal: AbortSignal.abort() };
+  const options = { queueDepth: 1, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, signal: AbortSignal.abort() };
   const { errors } = await runLoad({ caller: () => () => open, acknowledged() {} }, options);
   fail(new ScriptoriumError('CLOSED', 'the client was closed'));
   await assert.rejects(open);

@@ -13,12 +13,12 @@ test('a key-value workload gives each sequence number a distinct, repeatable com
 });
 
 test('an append workload gives each value its size, its number and fresh random bytes, also in reused memory', () => {
-  const value = appendWorkload(256, 1);
+  const value = appendWorkload(256);
   for (const sequence of [0, 99_999_999, 100_000_000, 2 ** 32 + 5, 999_999_999_999]) {
     const made = value(sequence, value(7));
     assert.equal(made.length, 256);
     assert.equal(sequenceOf(made, 256), sequence);
-    assert.deepEqual(made, appendWorkload(256, 1)(sequence));
+    assert.deepEqual(made, appendWorkload(256)(sequence));
     assert.ok(!value(sequence + 1).includes(made.subarray(-16)));
   }
 });

@@ -33,13 +33,13 @@ test('tune keeps a setting only if it is confirmed to be better, and only until 
         subject,
         keep,
         goal: null,
-        valueBytes: 131_072, // A client would group smaller values, and the leader would not split the group.
+        blockSize: 131_072, // A client would group smaller values, and the leader would not split the group.
         seconds: 5,
         signal: new AbortController().signal,
         onProgress: () => {},
         onFailure: () => {},
         ...more,
-      }).apply({ outstanding: 8, batch: 1 }, { option: 'maxBatchBytes', value });
+      }).apply({ queueDepth: 8, batch: 1 }, { option: 'maxBatchBytes', value });
       return applied?.kind;
     };
     try {

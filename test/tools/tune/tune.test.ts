@@ -24,10 +24,10 @@ import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
 import { loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../../../src/tools/tune/tune.ts';
 
 /** Returns a measured load whose median is half of `millis`, and whose other percentiles equal `millis`. */
-function point(outstanding: number, batch: number, throughput: number, millis: number): Point {
+function point(queueDepth: number, batch: number, throughput: number, millis: number): Point {
   const micros = millis * 1000;
   const latencyMicros = { p50: micros / 2, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros };
-  return { outstanding, batch, throughput, latencyMicros };
+  return { queueDepth, batch, throughput, latencyMicros };
 }
 
 const SINGLE = [point(1, 1, 1000, 1), point(8, 1, 7000, 1.2), point(64, 1, 39_000, 2), point(128, 1, 40_000, 4)];
@@ -69,10 +69,10 @@ describe('tune', () => {
   test('measures a load only once if it is far beyond the best load of its batch size', () => {
     const all = [...SINGLE, ...BATCHED];
     assert.deepEqual(
-      [64, 256, 512].map((outstanding) => isFarBeyond({ outstanding, batch: 1 }, all)),
+      [64, 256, 512].map((queueDepth) => isFarBeyond({ queueDepth, batch: 1 }, all)),
       [false, false, true],
     );
-    assert.equal(isFarBeyond({ outstanding: 4096, batch: 8 }, all), false);
+    assert.equal(isFarBeyond({ queueDepth: 4096, batch: 8 }, all), false);
   });
 
   test('shows only loads that no other beats in both throughput and latency', () => {
@@ -82,10 +82,10 @@ describe('tune', () => {
 
   test('tries only loads that fit into the memory of a worker', () => {
     const small = loadsFor(256);
-    for (const outstanding of [1, 2, 4096]) assert.ok(small.some((load) => load.outstanding === outstanding));
-    for (const valueBytes of [16, 256, 65_536, 524_288])
-      for (const { outstanding, batch } of loadsFor(valueBytes))
-        assert.ok(outstanding === 1 || outstanding * batch * valueBytes <= 16 * 1024 * 1024);
+    for (const queueDepth of [1, 2, 4096]) assert.ok(small.some((load) => load.queueDepth === queueDepth));
+    for (const blockSize of [16, 256, 65_536, 524_288])
+      for (const { queueDepth, batch } of loadsFor(blockSize))
+        assert.ok(queueDepth === 1 || queueDepth * batch * blockSize <= 16 * 1024 * 1024);
   });
 
   test('computes a median and its confidence interval', () => {
@@ -138,7 +138,7 @@ function tuneFailingAt(
   return new Tuning({
     subject,
     goal: null,
-    valueBytes: 256,
+    blockSize: 256,
     seconds,
     signal: new AbortController().signal,
     onProgress: () => {},
@@ -213,7 +213,7 @@ test('the terminal, the page, the code and the settings file give the same advic
 // The table of settings must agree with the values that the rest of the report gives.
 
 const steady = (throughput: number, micros: number): Point => ({
-  outstanding: 8,
+  queueDepth: 8,
   batch: 1,
   throughput,
   latencyMicros: { p50: micros, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros },

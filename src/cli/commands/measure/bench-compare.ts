@@ -35,7 +35,10 @@ async function read(file: string): Promise<BenchRun> {
     throw badOption(`cannot read ${file}: ${error.message}`);
   });
   const run = parseRun(text);
-  if (run === null) throw badOption(`${file} is not a report written by this version of \`bench --out\``);
+  if (run === null)
+    throw badOption(
+      `${file} is not a report written by this version of \`bench --out\`; measure again with this version`,
+    );
   return run;
 }
 

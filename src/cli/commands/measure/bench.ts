@@ -4,7 +4,7 @@
  *
  * A run follows one of three plans:
  * - A search, the default, raises the rate of writes to find the highest rate that meets the `--p99` latency.
- * - Fixed loads are measured exactly as the user specifies them, with options such as `--outstanding` or `--rate`.
+ * - Fixed loads are measured exactly as the user specifies them, with options such as `--queue-depth` or `--rate`.
  * - `--sustain` keeps one heavy load running for many minutes.
  *
  * This file turns the options into a plan and a subject (the system under test). src/tools/bench does the measuring.
@@ -16,7 +16,7 @@ import { dirname } from 'node:path';
 import { allEnded } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
-import { MAX_ENTRY_BYTES, MAX_SCRIBES, MAX_SHARDS } from '../../../core/limits.ts';
+import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
 import { freeBytes } from '../../../storage/device.ts';
@@ -50,20 +50,19 @@ import {
   address,
   badOption,
   choice,
-  directoryPath,
   filePath,
   integer,
   integers,
   list,
   outputPath,
   type Settings,
-  share,
   text,
   toggle,
 } from '../../options/options.ts';
 import { allowBuffered, isClusterGiven, transport } from '../../options/shared.ts';
 import { print } from '../../output.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
+import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 
 export const basePort = integer({
@@ -114,30 +113,23 @@ const options = {
     defaultValue: 'embedded',
     choices: ['embedded', 'client'],
   }),
-  outstanding: integers({
+  queueDepth: integers({
+    ...QUEUE_DEPTH,
     description:
-      'Instead of searching, measure with this many calls in flight. If this option, --batch or --value-bytes has ' +
+      `${QUEUE_DEPTH.description} Replaces the search. If this option, --batch or --block-size has ` +
       'several numbers, each is measured in turn.',
-    minimum: 1,
-    maximum: 100_000,
   }),
   batch: integers({
     description: 'Commands per call; by default 1, and the search also tries 32.',
     minimum: 1,
     maximum: 10_000,
   }),
-  valueBytes: integers({
-    description: 'Size of each value written; by default 256, or 65536 with --sustain.',
-    minimum: 16,
-    maximum: MAX_ENTRY_BYTES - 1024,
-    unit: 'bytes',
+  blockSize: integers({
+    ...BLOCK_SIZE,
+    description: `${BLOCK_SIZE.description} By default 256, or 65536 with --sustain.`,
   }),
-  entropy: share({ description: 'Share of random bytes in each value.', defaultValue: 1 }),
-  rate: integer({
-    description: 'Instead of searching, send this many writes per second, however long the answers take.',
-    minimum: 1,
-    maximum: 10_000_000,
-  }),
+  ...loadOptions,
+  rate: integer({ ...RATE, description: `${RATE.description} Replaces the search.` }),
   seconds: integer({
     description: 'Approximate duration of the whole search (by default 120), or of each fixed load (by default 10).',
     minimum: 1,
@@ -159,24 +151,11 @@ const options = {
     defaultValue: 'auto',
     choices: ['auto', 'always', 'never'],
   }),
-  dir: directoryPath({
-    description:
-      "Directory for the temporary cluster, on the disk to measure; by default the system's temporary directory, or " +
-      'the current directory if the temporary one is in memory.',
-  }),
   scribeCount: integer({
     description: 'Number of scribes in the temporary cluster.',
     defaultValue: 3,
     minimum: 1,
     maximum: MAX_SCRIBES,
-  }),
-  shards: integer({
-    description:
-      'Spread the calls evenly over this many shards of the temporary cluster. With more than 1, the worker has a ' +
-      'process of its own.',
-    defaultValue: 1,
-    minimum: 1,
-    maximum: MAX_SHARDS,
   }),
   basePort,
   transport,
@@ -215,8 +194,8 @@ export async function checkSpace(directory: string): Promise<void> {
 /**
  * True if the run measures fixed loads: the user has chosen them, or an option needs them (`--against`, `--reader`).
  */
-const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: BenchSettings): boolean =>
-  minutes === undefined && (outstanding.length > 0 || rate !== undefined || against.length > 0 || reader);
+const isFixed = ({ queueDepth, rate, against, reader, sustain: minutes }: BenchSettings): boolean =>
+  minutes === undefined && (queueDepth.length > 0 || rate !== undefined || against.length > 0 || reader);
 
 /**
  * Translates `--allow-log-growth` for `joinCluster`. On a running cluster, the benchmark's writes can take up space
@@ -231,26 +210,26 @@ const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: Bench
 const allowedGrowth = (settings: BenchSettings) => settings.allowLogGrowth && (isFixed(settings) || 'of the archive');
 
 /**
- * Returns one load for each combination of value size, batch size and calls in flight. Options that the user has not
+ * Returns one load for each combination of value size, batch size and queue depth. Options that the user has not
  * given get the plan's defaults. A search uses only the value size and batch size of each load.
  */
 function stepsOf(settings: BenchSettings): Step[] {
   const { rate = null, warmupSeconds, sustain: minutes } = settings;
-  const defaults = { outstanding: [rate === null ? 512 : 16_384], batch: [1], valueBytes: [256] };
-  if (minutes !== undefined && takesLarge(workloadOf(settings)) && settings.valueBytes.length === 0)
-    Object.assign(defaults, { outstanding: [LARGE.outstanding], valueBytes: [LARGE.valueBytes] });
-  else if (isFixed(settings) && rate === null) defaults.outstanding.unshift(1);
-  else if (minutes === undefined && rate === null && Math.max(...settings.valueBytes) <= 4096) defaults.batch.push(32);
+  const defaults = { queueDepth: [rate === null ? 512 : 16_384], batch: [1], blockSize: [256] };
+  if (minutes !== undefined && takesLarge(workloadOf(settings)) && settings.blockSize.length === 0)
+    Object.assign(defaults, { queueDepth: [LARGE.queueDepth], blockSize: [LARGE.blockSize] });
+  else if (isFixed(settings) && rate === null) defaults.queueDepth.unshift(1);
+  else if (minutes === undefined && rate === null && Math.max(...settings.blockSize) <= 4096) defaults.batch.push(32);
   const all = (name: keyof typeof defaults): number[] => [
     ...new Set(settings[name].length > 0 ? settings[name] : defaults[name]),
   ];
   const seconds = minutes === undefined ? (settings.seconds ?? 10) : Math.round(60 * Number(minutes));
-  return all('valueBytes').flatMap((valueBytes) =>
+  return all('blockSize').flatMap((blockSize) =>
     all('batch').flatMap((batch) =>
-      all('outstanding').map((wanted) => {
+      all('queueDepth').map((wanted) => {
         // Each call in flight has its own buffers, so with large calls the default number is lowered to fit in memory.
-        const outstanding = settings.outstanding.length > 0 ? wanted : boundedCalls({ batch, valueBytes }, wanted);
-        return { outstanding, batch, valueBytes, rate, seconds, warmupSeconds };
+        const queueDepth = settings.queueDepth.length > 0 ? wanted : boundedCalls({ batch, blockSize }, wanted);
+        return { queueDepth, batch, blockSize, rate, seconds, warmupSeconds };
       }),
     ),
   );
@@ -375,16 +354,16 @@ function checkPlan(settings: BenchSettings): void {
   const { p99, sustain: minutes, seconds, against, reader, verify } = settings;
   if (p99 !== undefined && (minutes !== undefined || isFixed(settings)))
     throw badOption(
-      '--p99 is for a search; it cannot be combined with --outstanding, --rate, --against, --reader or --sustain',
+      '--p99 is for a search; it cannot be combined with --queue-depth, --rate, --against, --reader or --sustain',
     );
   if (minutes !== undefined && (stepsOf(settings).length > 1 || seconds !== undefined || against.length > 0 || reader))
     throw badOption(
       '--sustain runs a single load; it cannot be combined with a list of loads, --seconds, --against or --reader',
     );
-  if (settings.rate !== undefined && settings.outstanding.length > 1)
-    throw badOption('with --rate, --outstanding must be a single number: the maximum number of calls in flight');
+  if (settings.rate !== undefined && settings.queueDepth.length > 1)
+    throw badOption('with --rate, --queue-depth must be a single number: the most calls that may be unanswered');
   if (!isFixed(settings) && verify === 'always')
-    throw badOption('--verify always requires --outstanding or --rate: a search or --sustain writes too much data');
+    throw badOption('--verify always requires --queue-depth or --rate: a search or --sustain writes too much data');
 }
 
 /** Checks the options before the benchmark starts, so that an invalid option does not waste a long measurement. */
@@ -393,11 +372,11 @@ async function check(settings: BenchSettings): Promise<void> {
   const workload = workloadOf(settings);
   const isRunning = namesCluster(settings);
   const flag = settings.cluster !== undefined ? '--cluster' : settings.peers.length > 0 ? '--peers' : '--workers';
-  const { against, batch, valueBytes, reader } = settings;
-  const shapesLoad = settings.workload !== 'auto' || [against, batch, valueBytes].flat().length > 0;
+  const { against, batch, blockSize, reader } = settings;
+  const shapesLoad = settings.workload !== 'auto' || [against, batch, blockSize].flat().length > 0;
   if (workload === 'machine' && (shapesLoad || reader || verify === 'always'))
     throw badOption(
-      '--machine cannot be combined with --workload, --against, --batch, --value-bytes, --reader or --verify always',
+      '--machine cannot be combined with --workload, --against, --batch, --block-size, --reader or --verify always',
     );
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis requires --workload kv');
   if (isRunning && workload !== 'machine' && workload !== 'set' && workload !== 'synthetic')
@@ -412,13 +391,13 @@ async function check(settings: BenchSettings): Promise<void> {
       '--shards needs a temporary cluster and --workload append or set, and cannot be combined with --reader',
     );
   checkPlan(settings);
-  for (const { batch, valueBytes, outstanding } of stepsOf(settings)) {
-    if (verify === 'always' && workload === 'kv' && batch * outstanding > KEYS)
-      throw badOption(`--verify always with --workload kv allows at most ${KEYS} commands in flight`);
+  for (const { batch, blockSize, queueDepth } of stepsOf(settings)) {
+    if (verify === 'always' && workload === 'kv' && batch * queueDepth > KEYS)
+      throw badOption(`--verify always with --workload kv requires --queue-depth times --batch to be at most ${KEYS}`);
     try {
-      checkCommands(new Array<Uint8Array>(batch).fill(keyValueWorkload(valueBytes)(0)));
+      checkCommands(new Array<Uint8Array>(batch).fill(keyValueWorkload(blockSize)(0)));
     } catch (error) {
-      throw isScriptoriumError(error) ? badOption(`--batch with --value-bytes: ${error.message}`) : error;
+      throw isScriptoriumError(error) ? badOption(`--batch with --block-size: ${error.message}`) : error;
     }
   }
   await checkWritable([settings.html, settings.out, settings.hlog]);
@@ -456,7 +435,7 @@ async function measureMachine(
   try {
     context.note('bench: what each command costs');
     const commands = await measureCommands(machine);
-    const plan = planOf({ ...settings, batch: [1], valueBytes: [machine.meanBytes] });
+    const plan = planOf({ ...settings, batch: [1], blockSize: [machine.meanBytes] });
     const run = await runPlan(subject, plan, { ...settings, ...context, workload: 'machine', others: [] });
     const { refused, answered } = subject.target().counts;
     return { ...run, machine: { commands, refusedShare: refused / Math.max(1, answered) } };
@@ -505,7 +484,7 @@ export const bench = defineCommand({
     '--cluster fleet/cluster.json --out vms.json',
     '--machine ledger.ts',
     '--sustain 30',
-    '--outstanding 1,64,512',
+    '--queue-depth 1,64,512',
   ],
   options,
   async run(settings) {

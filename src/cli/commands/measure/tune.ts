@@ -1,5 +1,5 @@
 /**
- * `tune`: searches for the number of calls in flight, the commands per call and the server settings that give the best
+ * `tune`: searches for the queue depth, the commands per call and the server settings that give the best
  * throughput or latency. It measures a temporary cluster, a running cluster, or an embedded log.
  *
  * A server setting can be applied in three ways:
@@ -48,6 +48,7 @@ import { allowBuffered, clusterOptions, isClusterGiven, transport } from '../../
 import { formatCount, formatMicros, formatTable, note, print } from '../../output.ts';
 import { basePort, checkSpace, checkWritable, defaultDiskDirectory } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
+import { BLOCK_SIZE } from './load-options.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 import { checkStorable, failWith, removeStored, store } from './tune-fleet.ts';
 
@@ -92,13 +93,7 @@ const options = {
   }),
   journal: toggle({ description: 'Tune a program that embeds DurableLog, instead of a cluster.' }),
   target,
-  valueBytes: integer({
-    description: 'Size of each value written.',
-    defaultValue: 256,
-    minimum: 16,
-    maximum: 64 * 1024,
-    unit: 'bytes',
-  }),
+  blockSize: integer({ ...BLOCK_SIZE, defaultValue: 256, maximum: 64 * 1024 }),
   basePort,
   transport,
   allowBuffered,
@@ -118,13 +113,13 @@ function printReport(report: TuneReport): void {
   const byThroughput = shown.toSorted((left, right) => left.throughput - right.throughput);
   const loads = byThroughput.map((point) => [
     isSameLoad(point, report.choice.point) ? '→' : '',
-    formatCount(point.outstanding),
+    formatCount(point.queueDepth),
     formatCount(point.batch),
     ...cellsOf(point),
   ]);
   print(`${describeTable(aloneTable(report.hardware))}\n`);
   print(`Loads that no other load beats in both throughput and latency (${percentile}):\n`);
-  print(formatTable([['', 'calls in flight', `${unitOf(report)} per call`, 'throughput', 'p50', 'p99'], ...loads]));
+  print(formatTable([['', 'queue depth', `${unitOf(report)} per call`, 'throughput', 'p50', 'p99'], ...loads]));
   const { title, head, rows, note: legend } = settingsTableOf(report);
   if (rows.length > 0) print(`\n${title}:\n\n${formatTable([head, ...rows])}\n${legend}`);
   print(`\n${summaryOf(report).join('\n')}\n\n${codeOf(report)}`);
@@ -222,7 +217,7 @@ interface Tuned {
 export async function measureTuning(settings: TuneSettings, context: RunContext): Promise<Tuned> {
   const { target: goal, seconds } = settings;
   const machine = await machineOf(settings);
-  const valueBytes = machine?.meanBytes ?? settings.valueBytes;
+  const blockSize = machine?.meanBytes ?? settings.blockSize;
   const { signal, note, progress: onProgress } = context;
   const subject = await openSubject(settings, machine, context);
   const failures: unknown[] = [];
@@ -235,7 +230,7 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
     );
     const onFailure = (error: unknown): number => failures.push(error);
     const keep = settings.apply ? (setting: Setting) => keepOnServers(settings, setting) : undefined;
-    const report = await new Tuning({ subject, keep, goal, valueBytes, seconds, signal, onProgress, onFailure }).run();
+    const report = await new Tuning({ subject, keep, goal, blockSize, seconds, signal, onProgress, onFailure }).run();
     const [failure] = failures;
     if (failure === undefined) return { report, failure: null };
     if (!isScriptoriumError(failure)) throw failure;

@@ -22,8 +22,8 @@ const options = {
     maximum: 3600,
     unit: 'seconds',
   }),
-  outstanding: integer({ description: 'Number of calls in flight.', defaultValue: 512, minimum: 1, maximum: 10_000 }),
-  valueBytes: integer({
+  queueDepth: integer({ description: 'Number of calls in flight.', defaultValue: 512, minimum: 1, maximum: 10_000 }),
+  blockSize: integer({
     description: 'Size of each value.',
     defaultValue: 256,
     minimum: 16,

@@ -18,7 +18,7 @@ import type { Bench, Plan, Step } from '../run.ts';
 import { bestOf } from '../summary.ts';
 import { highestRate } from './highest-rate.ts';
 
-type Calls = Pick<Step, 'batch' | 'valueBytes'>;
+type Calls = Pick<Step, 'batch' | 'blockSize'>;
 
 export interface CurveOptions {
   /** The p99 latency that a rate must meet. */
@@ -30,7 +30,7 @@ export interface CurveOptions {
 }
 
 /** The load with which large records are measured. */
-export const LARGE = { batch: 1, valueBytes: 64 * 1024, outstanding: 64, rate: null };
+export const LARGE = { batch: 1, blockSize: 64 * 1024, queueDepth: 64, rate: null };
 
 /**
  * Whether a workload is also measured with large records. A workload that keeps its values in memory is not, because
@@ -56,20 +56,15 @@ const LOWEST_CALLS_PER_SECOND = 20;
 const SNAPSHOT_WAIT = { share: 0.25, pollMillis: 200 };
 
 /** Returns the wanted number of calls in flight, reduced to the limits on calls and bytes in flight. */
-export const boundedCalls = ({ batch, valueBytes }: Calls, wanted: number): number =>
-  Math.ceil(Math.min(wanted, MAX_CALLS_IN_FLIGHT, MAX_BYTES_IN_FLIGHT / (batch * valueBytes)));
+export const boundedCalls = ({ batch, blockSize }: Calls, wanted: number): number =>
+  Math.ceil(Math.min(wanted, MAX_CALLS_IN_FLIGHT, MAX_BYTES_IN_FLIGHT / (batch * blockSize)));
 
 /** Treats RANGE_GONE as the end of a scan. A snapshot may drop the start of the log just as the scan begins. */
 const endIfDropped = (error: ScriptoriumError) =>
   error.code === 'RANGE_GONE' ? { done: true, value: 0 } : Promise.reject(error);
 
 /** Measures reads of the log. Each call reads one mebibyte. A reader that reaches the end of the log starts over. */
-async function measureReads(
-  { measure }: Bench,
-  scan: Scan,
-  outstanding: number,
-  seconds: number,
-): Promise<BenchReport> {
+async function measureReads({ measure }: Bench, scan: Scan, queueDepth: number, seconds: number): Promise<BenchReport> {
   const scans: ReturnType<Scan>[] = [];
   const caller = () => {
     const reader = scans.push(scan(scans.length)) - 1;
@@ -84,23 +79,23 @@ async function measureReads(
       bytes -= MEBIBYTE;
     };
   };
-  const step = { outstanding, batch: 1, valueBytes: MEBIBYTE, rate: null, seconds, warmupSeconds: seconds / 3 };
+  const step = { queueDepth, batch: 1, blockSize: MEBIBYTE, rate: null, seconds, warmupSeconds: seconds / 3 };
   return await measure(step, { caller, acknowledged() {} }).finally(() => Promise.all(scans.map((it) => it.return())));
 }
 
 /** Measures the bandwidth of writing large records, their latency at several rates, and the bandwidth of reading. */
 async function measureLarge(bench: Bench, trial: number): Promise<void> {
   const { run, system, measure, note } = bench;
-  const name = `records of ${formatSize(LARGE.valueBytes)}`;
+  const name = `records of ${formatSize(LARGE.blockSize)}`;
   const lasting = (length: number) => ({ ...LARGE, seconds: length * trial, warmupSeconds: (length * trial) / 5 });
   note(`bench: ${name}`);
   const closed = [await measure(lasting(6))];
-  const outstanding = boundedCalls(LARGE, 1 + QUEUE_SECONDS * closed[0]!.result.throughput);
-  closed.push(await measure({ ...lasting(6), outstanding }));
+  const queueDepth = boundedCalls(LARGE, 1 + QUEUE_SECONDS * closed[0]!.result.throughput);
+  closed.push(await measure({ ...lasting(6), queueDepth }));
   run.answers.push(answerOf(`Written: ${name}`, 'bytes/s', bestOf(closed)));
   const peak = bestOf(closed).result.throughput;
   for (const share of SHARES_OF_PEAK)
-    await measure({ ...lasting(0.75), outstanding, rate: Math.ceil(share * peak) || 1 });
+    await measure({ ...lasting(0.75), queueDepth, rate: Math.ceil(share * peak) || 1 });
   const { scan } = system;
   if (scan === undefined) return;
   note('bench: reading them');
@@ -112,7 +107,7 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
     await measure(lasting(1));
     const reads: BenchReport[] = [];
     // A scribe sends several mebibytes per reply, so a slow system needs a longer measurement to see enough replies.
-    const seconds = Math.max(3 * trial, (2 * outstanding) / (peak || 1));
+    const seconds = Math.max(3 * trial, (2 * queueDepth) / (peak || 1));
     for (const readers of [holds.length, 2 * holds.length])
       reads.push(await measureReads(bench, scan, readers, seconds));
     run.answers.push(answerOf(`Read: ${name}`, 'bytes/s', bestOf(reads)));
@@ -144,16 +139,16 @@ export const curves =
     const { run, measure, note } = bench;
     run.p99Micros = p99Micros;
     let trial = seconds / TRIALS_IN_RUN;
-    const closed = (kind: Calls, outstanding: number, length: number) =>
-      measure({ ...kind, outstanding, rate: null, seconds: length * trial, warmupSeconds: 2 * trial });
+    const closed = (kind: Calls, queueDepth: number, length: number) =>
+      measure({ ...kind, queueDepth, rate: null, seconds: length * trial, warmupSeconds: 2 * trial });
     note('bench: one write at a time');
     const lone = await closed({ ...calls[0]!, batch: 1 }, 1, Math.max(4, 1 / trial));
-    run.answers.push(answerOf(`One write, p50: ${formatSize(lone.load.valueBytes)}`, 'p50', lone));
+    run.answers.push(answerOf(`One write, p50: ${formatSize(lone.load.blockSize)}`, 'p50', lone));
     if (lone.result.acknowledged === 0) return;
     trial = Math.max(trial, (CALLS_IN_TRIAL * lone.result.latencyMicros.p50) / 1e6);
     for (const kind of calls) {
-      const { batch, valueBytes } = kind;
-      const name = `Highest rate, ${batch} per call: ${formatSize(valueBytes)}, p99 within ${formatMicros(p99Micros)}`;
+      const { batch, blockSize } = kind;
+      const name = `Highest rate, ${batch} per call: ${formatSize(blockSize)}, p99 within ${formatMicros(p99Micros)}`;
       note(`bench: h${name.slice(1)}`);
       // A closed-loop load comes first. It warms up the JIT compiler, and gives the search for the highest rate a
       // starting point. The number of callers is limited so that all calls end before their deadline, even if they are
@@ -167,8 +162,8 @@ export const curves =
         measure(rate, length) {
           // Allow as many calls in flight as become due in twice the p99 goal, plus a few. A system that needs more is
           // already far beyond the goal.
-          const outstanding = boundedCalls(kind, 8 + ((rate / batch) * 2 * p99Micros) / 1e6);
-          return measure({ ...kind, outstanding, rate, seconds: length * trial, warmupSeconds: trial * 0.4 });
+          const queueDepth = boundedCalls(kind, 8 + ((rate / batch) * 2 * p99Micros) / 1e6);
+          return measure({ ...kind, queueDepth, rate, seconds: length * trial, warmupSeconds: trial * 0.4 });
         },
       });
       if (!bench.signal.aborted) run.answers.push({ name, ...found });

@@ -62,7 +62,7 @@ export const sustain =
         const name = `${what} ${when}: ${settingOf(step)}`;
         return { name, unit, value, range: rangeOf(value, all), time, limit: null };
       };
-      const bytes = during.map(({ acknowledged }) => acknowledged * step.valueBytes);
+      const bytes = during.map(({ acknowledged }) => acknowledged * step.blockSize);
       const p99s = during.flatMap(({ p99Micros }) => p99Micros || []);
       return [
         { ...answer('Written', 'bytes/s', mean(bytes) || 0, bytes), limit },

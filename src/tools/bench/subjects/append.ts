@@ -36,9 +36,11 @@ export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions):
   return {
     mode,
     system: cluster,
-    target({ batch, valueBytes, entropy }: Calls) {
+    target({ batch, blockSize, compressibility }: Calls) {
       const command =
-        prefix === null ? appendWorkload(valueBytes, entropy) : keyValueWorkload(valueBytes, prefix, { entropy });
+        prefix === null
+          ? appendWorkload(blockSize, compressibility)
+          : keyValueWorkload(blockSize, prefix, { compressibility });
       const records = shards.map(({ written }) => written.begin(command));
       // The calls go to the shards in turn, so a call's shard follows from the number of its first command.
       const positionOf = (first: number): number => Math.floor(first / batch) % shards.length;

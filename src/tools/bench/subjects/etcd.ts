@@ -95,8 +95,8 @@ export async function startEtcd(directory: string): Promise<Subject & { url: str
       url,
       mode: 'etcd',
       system: { ...UNOBSERVED, transport: 'gRPC', pids: [process.pid, ...servers.map(({ pid }) => pid)], directory },
-      target({ batch, valueBytes, entropy }: Calls) {
-        const put = keyValueWorkload(valueBytes, 'bench:', { entropy, encode: encodePut });
+      target({ batch, blockSize, compressibility }: Calls) {
+        const put = keyValueWorkload(blockSize, 'bench:', { compressibility, encode: encodePut });
         const puts = (first: number): Buffer[] => Array.from({ length: batch }, (_, at) => put(first + at));
         return {
           caller: () => (first: number) =>

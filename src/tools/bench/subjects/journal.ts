@@ -65,8 +65,8 @@ async function openIn(directory: string, { allowBuffered, verify }: JournalOptio
         }
       },
     },
-    target({ batch, valueBytes, entropy }: Calls) {
-      const command = appendWorkload(valueBytes, entropy);
+    target({ batch, blockSize, compressibility }: Calls) {
+      const command = appendWorkload(blockSize, compressibility);
       const onAcknowledged = written.begin(command);
       return {
         caller() {

@@ -76,8 +76,8 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
   return {
     mode,
     system,
-    target({ batch, valueBytes, entropy }: Calls) {
-      const command = keyValueWorkload(valueBytes, prefix, { entropy, encode: (words) => encode(...words) });
+    target({ batch, blockSize, compressibility }: Calls) {
+      const command = keyValueWorkload(blockSize, prefix, { compressibility, encode: (words) => encode(...words) });
       newest = new Float64Array(KEYS).fill(-1);
       hasWritten = true;
       inFlight = 0;

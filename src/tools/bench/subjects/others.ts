@@ -160,8 +160,8 @@ async function openStore(kind: StoreKind, directory: string): Promise<Subject> {
   return {
     mode: kind.name,
     system: { ...UNOBSERVED, transport: 'none', directory },
-    target({ batch, valueBytes, entropy }: Calls) {
-      const command = appendWorkload(valueBytes, entropy);
+    target({ batch, blockSize, compressibility }: Calls) {
+      const command = appendWorkload(blockSize, compressibility);
       return {
         caller() {
           const entries = Array.from({ length: batch }, () => command(0));

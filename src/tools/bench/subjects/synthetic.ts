@@ -10,14 +10,14 @@ import type { JoinedCluster } from '../target-cluster.ts';
 
 function syntheticTarget(
   { service: client, keepsSyntheticLoad }: JoinedCluster,
-  { batch, valueBytes, entropy }: Calls,
+  { batch, blockSize, compressibility }: Calls,
 ): Target<unknown> {
   const options = keepsSyntheticLoad ? { evenIfFull: true } : undefined;
   const service = {
     propose: (bytes: Uint8Array) => client.proposeSynthetic(bytes, options),
     proposeBatch: (entries: readonly Uint8Array[]) => client.proposeSyntheticBatch(entries, options),
   };
-  return commandTarget({ service, command: appendWorkload(valueBytes, entropy), batch });
+  return commandTarget({ service, command: appendWorkload(blockSize, compressibility), batch });
 }
 
 export const syntheticSubject = (cluster: JoinedCluster): Subject => ({
