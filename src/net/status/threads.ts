@@ -32,6 +32,8 @@ export interface ProcessTimes {
    * a hypervisor has given to other virtual machines.
    */
   readonly processors: Readonly<Record<'busyMillis' | 'stolenMillis' | 'totalMillis', number>>;
+  /** The processor time of the process, including threads that have ended. Earlier versions do not report it. */
+  readonly cpuMillis?: number;
   readonly residentBytes?: number;
   readonly threads: readonly ThreadTimes[];
 }
@@ -83,5 +85,7 @@ export function processTimes(): ProcessTimes {
     return { id: Number(id), name, runMillis: runNanos / 1e6, waitMillis: waitNanos / 1e6 };
   });
   const residentBytes = processBytes();
-  return { nowMillis: systemClock.now(), processors: processorTimes(), residentBytes, threads };
+  const { user, system } = process.cpuUsage();
+  const cpuMillis = (user + system) / 1000;
+  return { nowMillis: systemClock.now(), cpuMillis, processors: processorTimes(), residentBytes, threads };
 }

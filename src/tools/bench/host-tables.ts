@@ -5,7 +5,15 @@
 import { formatBytes, formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
 import type { LinkStats } from '../../net/rpc/probes.ts';
 import type { Table } from '../../ops/web/report-page.ts';
-import { type Hardware, lastOfQuorum, quorumDisk } from '../load/hardware.ts';
+import {
+  driveName,
+  type Hardware,
+  lastOfQuorum,
+  onePerDrive,
+  quorumDisk,
+  type ScribeHardware,
+  sharersOf,
+} from '../load/hardware.ts';
 import type { Utilization } from '../load/utilization.ts';
 
 const shown = (value: number | undefined, format: (value: number) => string): string =>
@@ -46,10 +54,14 @@ export function hostsTable({ hosts, scribes }: Hardware): Table {
 export function aloneTable(hardware: Hardware, when = 'before'): Table {
   const { scribes, commitQuorum, leader, load } = hardware;
   const all = load.link === null ? scribes : [...scribes, { ...load, id: 'load', disk: null }];
-  const rows = all.map((it) => [
-    `${it.id} on ${it.host}`,
-    ...quorumCells({ ...hardware, scribes: [it], commitQuorum: 1 }),
-  ]);
+  const isShared = (it: ScribeHardware): boolean => sharersOf(hardware, it).length > 1;
+  const cells = (it: ScribeHardware): string[] => quorumCells({ ...hardware, scribes: [it], commitQuorum: 1 });
+  const shared = onePerDrive(hardware).filter(isShared);
+  const rows = [
+    ...shared.map((it) => [driveName(hardware, it), ...cells({ ...it, link: null })]),
+    ...all.map((it) => [`${it.id} on ${it.host}`, ...cells(isShared(it) ? { ...it, disk: null } : it)]),
+  ];
+  const sharing = shared.length === 0 ? '' : ' A shared disk stores each write once for each of its scribes.';
   const measured = rows.filter(([, ...cells]) => cells.some(Boolean));
   const links =
     leader === null
@@ -57,7 +69,7 @@ export function aloneTable(hardware: Hardware, when = 'before'): Table {
       : ` Links: with the leader, ${leader.id} on ${leader.host}, all scribes at once; ≥ if its processor could not fill one.`;
   return {
     title: `Disks and links alone, ${when} the load`,
-    note: `Disks: durable writes of 4 KiB, one at a time, and of 1 MiB for the bandwidth.${links}`,
+    note: `Disks: durable writes of 4 KiB, one at a time, and of 1 MiB for the bandwidth.${sharing}${links}`,
     head: [`alone, ${when}`, ...ALONE],
     rows: scribes.length === 1 ? measured : [...rows, [`a quorum of ${commitQuorum}`, ...quorumCells(hardware)]],
   };

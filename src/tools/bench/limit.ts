@@ -16,7 +16,7 @@
 import { formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
 import { sum } from '../../base/statistics.ts';
 import { THREAD_NAMES } from '../../net/status/threads.ts';
-import { type Hardware, lastOfQuorum, type ScribeHardware } from '../load/hardware.ts';
+import { driveName, type Hardware, lastOfQuorum, type ScribeHardware, sharersOf } from '../load/hardware.ts';
 import type { LoadOptions } from '../load/load.ts';
 import { faultsOf, type Recorded } from '../load/recorder.ts';
 import type { ThreadUse, Utilization } from '../load/utilization.ts';
@@ -152,25 +152,15 @@ function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSat
 /** Returns a limit if the processors of this process's host were contended. */
 function fullProcessors(step: Measured, process: Utilization): Limit[] {
   if (!isContended(step, process)) return [];
-  const { busy, stolen } = process.processors;
-  const theft = stolen < 0.1 ? '' : `; the hypervisor took ${formatShare(stolen)}`;
-  return [
-    limit('processors', `those of ${process.host} were ${formatShare(busy)} busy, and threads queued for them${theft}`),
-  ];
+  const { busy } = process.processors;
+  return [limit('processors', `those of ${process.host} were ${formatShare(busy)} busy, and threads queued for them`)];
 }
 
 /** Returns a limit for each disk or link that carried about as many bytes per second as it can. */
 function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
   const written = (scribe: ScribeHardware): number => useOf(step, scribe)?.written.bytes ?? 0;
   // Scribes that share a drive also share its bandwidth, so their writes are added up.
-  const onDrive = ({ host, disk }: ScribeHardware): number =>
-    sum(
-      hardware.scribes
-        .filter(
-          (it) => it.host === host && it.disk?.device === disk?.device && it.disk?.fileSystem === disk?.fileSystem,
-        )
-        .map(written),
-    );
+  const onDrive = (scribe: ScribeHardware): number => sum(sharersOf(hardware, scribe).map(written));
   const carried = step.result.throughput * step.load.blockSize;
   const linkUse = ({ link }: Hardware['load']) =>
     link?.isLowerBound ? 0 : carried / (link?.bytesPerSecond ?? Number.NaN);
@@ -183,7 +173,7 @@ function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
       ? [limit(kind, `${which} took ${formatSpeed(use * alone)}, and takes ${formatSpeed(alone)} alone`)]
       : [];
   return [
-    ...ifFull('disk-bandwidth', `the disk of ${disk?.id} on ${disk?.host}`, disk?.cost, disk?.disk?.bytesPerSecond),
+    ...ifFull('disk-bandwidth', `the ${disk && driveName(hardware, disk)}`, disk?.cost, disk?.disk?.bytesPerSecond),
     ...ifFull('link-bandwidth', `the link to ${link?.id} on ${link?.host}`, link?.cost, link?.link?.bytesPerSecond),
     ...ifFull(
       'link-bandwidth',
@@ -234,7 +224,10 @@ function longWaits(step: Measured, hardware: Hardware): Limit[] {
     micros >= DOMINANT * call
       ? [limit(kind, `${formatMicros(micros)} of the ${formatMicros(call)} of a call${where}`)]
       : [];
-  return [...ifLong('disk-latency', disk, `, at ${last?.id} on ${last?.host}`), ...ifLong('link-latency', trips, '')];
+  return [
+    ...ifLong('disk-latency', disk, `, at the ${last && driveName(hardware, last)}`),
+    ...ifLong('link-latency', trips, ''),
+  ];
 }
 
 /** Returns the first limit if all limits are of one kind, `unknown` if they differ, and undefined if there are none. */
@@ -304,7 +297,7 @@ export function whyMissed(
   if (stalled !== null && stalled.cost > STALL * p99)
     return closed.limit.kind === 'disk-bandwidth'
       ? closed.limit
-      : limit('disk-latency', `${times}; the disk of ${stalled.id} took up to ${formatMicros(stalled.cost)}`);
+      : limit('disk-latency', `${times}; the ${driveName(hardware, stalled)} took up to ${formatMicros(stalled.cost)}`);
   const isNearPeak = step.result.throughput > closed.result.throughput / 2;
   if (p50 > p99Micros / 2 || (isNearPeak && !/unknown|latency/.test(kind))) return step.limit;
   return limit('unknown', `short stalls with no known cause: ${times}`);

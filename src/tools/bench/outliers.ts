@@ -4,6 +4,7 @@
  */
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
+import { isSurge } from '../load/noise.ts';
 import type { BenchReport } from './report.ts';
 import type { SystemSample } from './system-samples.ts';
 
@@ -24,8 +25,6 @@ export interface Outlier {
  * It is also an outlier if it had fewer than half of the typical number of writes.
  */
 const SLOWER = 4;
-/** Other programs are mentioned if their share of the processors exceeds their typical share by this much. */
-const MORE_SHARE = 0.15;
 /** A snapshot is reported only when it ends. So an outlier also lists events from up to this many seconds later. */
 const EVENT_SECONDS = 2;
 
@@ -33,7 +32,7 @@ const typical = <T>(all: readonly T[], metric: (item: T) => number): number => m
 
 /** Describes what was observed in the seconds from `from` to `to`, whose longest call took `longestMicros`. */
 function seenIn(
-  { samples, events, result, utilization }: BenchReport,
+  { samples, events, result, utilization, cpuSecondsPerMillion }: BenchReport,
   from: number,
   to: number,
   longestMicros: number,
@@ -54,7 +53,12 @@ function seenIn(
       fsyncMicros > longestMicros / 2 &&
       `the longest write to a disk in this load took ${formatMicros(fsyncMicros)}`,
     blockedMicros > longestMicros / 2 && `the process of the load stood still for ${formatMicros(blockedMicros)}`,
-    othersShare > typical(samples, (it) => it.othersShare) + MORE_SHARE &&
+    // The samples of single seconds cannot tell other programs from servers that the benchmark did not start.
+    cpuSecondsPerMillion !== null &&
+      isSurge(
+        othersShare,
+        typical(samples, (it) => it.othersShare),
+      ) &&
       `other programs used ${formatShare(othersShare)} of the processors`,
     ...events.filter(({ seconds }) => seconds >= first && seconds < to + EVENT_SECONDS).map(({ text }) => text),
   ].filter((text) => text !== false);

@@ -15,6 +15,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatCount, formatMicros } from '../../base/format.ts';
 import type { Hardware } from '../load/hardware.ts';
 import type { LoadOptions, Target } from '../load/load.ts';
+import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { faultsOf } from '../load/recorder.ts';
 import type { MeasuredSystem, Subject } from '../load/subject.ts';
@@ -39,6 +40,8 @@ export interface BenchRun {
    * same `load`, except that `load.mode` names the other store.
    */
   readonly others: BenchReport[];
+  /** What other programs and hypervisors took from each host during the loads. Absent in earlier reports. */
+  noise?: readonly HostNoise[];
   /** The p99 latency goal. Present only if the run searched for the highest rate. */
   p99Micros?: number;
   /**
@@ -115,11 +118,14 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   const signal = AbortSignal.any([options.signal, broken.signal]);
   const { system, mode } = subject;
   const environment = describeEnvironment(system); // read it now, before the benchmark raises the load average
+  for (const doubt of await doubtsAtStart(system)) options.note(`bench: ${doubt}`);
   options.note('bench: disks and links alone');
   const hardware = await system.hardware();
   const lists = { answers: [], steps: [], others: [] };
   const run: BenchRun = { schema: RUN_SCHEMA, environment, hardware, ...lists, isComplete: false, readBack: null };
   const reader = options.reader && subject.follow !== undefined ? new Reader(subject.follow) : null;
+  const noise = new NoiseWatch(system);
+  await noise.sample();
   const start = performance.now();
 
   const measure: Bench['measure'] = async (step, reads) => {
@@ -146,6 +152,8 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
     if (step.seconds < 1)
       showProgress(report.result.throughput, report.result.latencyMicros.p99, failedCalls(report.result));
     run.steps.push(reader === null ? report : { ...report, reader: await reader.finish(signal) });
+    await noise.sample();
+    run.noise = noise.found;
     if (report.result.acknowledged === 0 && faultsOf(report.result).length > 0) broken.abort();
     for (const other of options.others) {
       options.note(`the same on ${other.mode}`);

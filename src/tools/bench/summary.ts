@@ -11,30 +11,23 @@ import {
   formatCounted,
   formatFailures,
   formatMicros,
-  formatShare,
   formatSize,
   formatSpeed,
 } from '../../base/format.ts';
-import { median } from '../../base/statistics.ts';
 import { formatClock } from '../../ops/web/browser/data.ts';
 import { phraseTile, type Tile } from '../../ops/web/report-page.ts';
-import { freshSegmentsOf, quorumDisk } from '../load/hardware.ts';
+import { driveName, freshSegmentsOf, onePerDrive, quorumDisk } from '../load/hardware.ts';
+import { doubtsAbout, isRepeatable } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { absencesIn } from '../load/utilization.ts';
 import { refusalsOf } from '../machine/costs.ts';
-import { type Answer, MIN_RANGE_SECONDS } from './answer.ts';
+import type { Answer } from './answer.ts';
 import type { Limit } from './limit.ts';
 import { type BenchReport, callersOf, failedCalls, settingOf } from './report.ts';
 import type { BenchRun } from './run.ts';
 
-/** The report warns if other programs used at least this share of the processors. */
-const CROWDED = 0.2;
-/** The report warns if the hypervisor took this share of the processors, which stalls threads for milliseconds. */
-const STOLEN = 0.05;
 /** Loads that reach this share of the highest throughput count as equally fast. */
 const AS_FAST = 0.95;
-/** The report warns of noise if the upper end of an answer's confidence interval is this many times the lower end. */
-const AGREEING = 1.2;
 /**
  * The report warns of a slow disk if its writes take this many times as long as those of a reference disk. With a
  * commit quorum of N, the reference disk is the Nth fastest.
@@ -171,7 +164,7 @@ function unseenOf({ reader }: BenchReport): string[] {
 /** Warns if an answer is too noisy to be reproduced. */
 function noiseOf(answer: Answer): string[] {
   const { value, range } = answer;
-  if (value === 0 || (range !== null && range[1] < AGREEING * range[0])) return [];
+  if (value === 0 || isRepeatable(range)) return [];
   const why = range === null ? 'were too short: give more --seconds' : `put it anywhere from ${formatRange(answer)}`;
   return [`${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ${why}.`];
 }
@@ -182,47 +175,28 @@ export function absencesOf({ steps, hardware }: BenchRun): string[] {
   return absencesIn(hardware, loads);
 }
 
-/** Warns if other programs used too large a share of the processors. */
-export const crowdingOf = (share: number): string[] =>
-  share < CROWDED
-    ? []
-    : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
-
-/**
- * Warns if the hypervisor took much processor time (steal time) during a load. Checks the loads from which the answers
- * come, and all others that ran for at least MIN_RANGE_SECONDS. Those others matter in a search for the highest rate:
- * if steal time makes one of them miss the latency goal, the search reports too low a rate.
- */
-function stealTimeOf(run: BenchRun): string[] {
-  const long = run.steps.filter(({ result }) => result.seconds >= MIN_RANGE_SECONDS);
-  const all = [...answeringSteps(run), ...long].flatMap(({ utilization }) => utilization);
-  const [worst] = all.sort((left, right) => right.processors.stolen - left.processors.stolen);
-  if (worst === undefined || worst.processors.stolen < STOLEN) return [];
-  const taken = `up to ${formatShare(worst.processors.stolen)} of the processors of ${worst.host}`;
-  return [`The hypervisor took ${taken} (steal time), so another run may differ.`];
-}
+/** Returns the reasons to distrust the run's results as a whole. */
+const doubtsOf = (run: BenchRun): string[] => [
+  ...doubtsAbout(run.noise),
+  ...absencesOf(run),
+  ...run.answers.filter((it) => isSearched(run, it)).flatMap(noiseOf),
+];
 
 /** Returns all warnings about conditions that may have distorted the run's results. */
 export function warningsOf(run: BenchRun): string[] {
-  const { steps, hardware, answers } = run;
-  // Skip loads whose servers `bench` did not start, because the processor time of those servers would count as that of
-  // other programs. Such loads have no `cpuSecondsPerMillion`.
-  const samples = steps.flatMap((step) => (step.cpuSecondsPerMillion === null ? [] : step.samples));
-  const others = median(samples.map(({ othersShare }) => othersShare)) ?? 0;
+  const { steps, hardware } = run;
   const needed = quorumDisk(hardware, 'p50Micros') ?? Number.POSITIVE_INFINITY;
   const ofLoad = (step: BenchReport) =>
     [...lateCallsOf(step), ...unseenOf(step)].map((it) => `${nameOf(step, steps)}: ${it}.`);
   return [
-    ...crowdingOf(others),
-    ...stealTimeOf(run),
-    ...hardware.scribes.flatMap(({ id, host, disk }) => {
+    ...doubtsOf(run),
+    ...onePerDrive(hardware).flatMap((scribe) => {
+      const { id, host, disk } = scribe;
       if (disk === null) return hardware.leader === null ? [] : `The disk of ${id} on ${host} could not be measured.`;
       if (disk.p50Micros < SLOWER * needed) return [];
-      return `The disk of ${id} on ${host} takes ${formatMicros(disk.p50Micros)} for a write. A quorum needs it only when another scribe fails.`;
+      return `The ${driveName(hardware, scribe)} takes ${formatMicros(disk.p50Micros)} for a write. A quorum needs it only when another scribe fails.`;
     }),
     ...(run.machine ? refusalsOf(run.machine) : []),
-    ...absencesOf(run),
-    ...answers.filter((it) => isSearched(run, it)).flatMap(noiseOf),
     ...(isFixed(run) ? steps.flatMap(ofLoad) : []),
     ...freshSegmentsOf(hardware),
   ];

@@ -64,12 +64,12 @@ export interface OwnClusterOptions {
 const HOST = '127.0.0.1';
 
 /** Builds the parts of a `MeasuredSystem` that are the same for a temporary cluster and a running one. */
-async function systemOf(contacts: Contacts, leader: WorkerStatus, names: HostNames, isEmbedded: boolean) {
+async function systemOf(contacts: Contacts, leader: WorkerStatus, names: HostNames, mode: Mode | 'running') {
   const access = { ...contacts, clusterId: leader.clusterId };
   const addresses = leader.configuration.scribes.map(({ address }) => address);
   const found = scribesAmong(await askEach(addresses, access));
   return {
-    ...(await observe(access, names, isEmbedded)),
+    ...(await observe(access, names, mode === 'embedded', mode !== 'running')),
     transport: describeTransport(leader.links),
     scribes: addresses.length,
     directIo: found[0]?.status.directIo ?? null,
@@ -125,12 +125,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     }
     const [shard] = cluster.shards;
     const service = shards.get(shard!)!;
-    const system = await systemOf(
-      { ...ANYBODY, shard, workers: addresses, scribes: [] },
-      leaders[0]!,
-      {},
-      node !== null,
-    );
+    const system = await systemOf({ ...ANYBODY, shard, workers: addresses, scribes: [] }, leaders[0]!, {}, mode);
     closers.push(async () => system.close());
     return { ...system, service, ...(shards.size > 1 && { shards }), local: cluster, pids, directory, close };
   } catch (error) {
@@ -197,7 +192,7 @@ export async function joinCluster(
       'BAD_OPTION',
       'this cluster has an archive, which would keep the gigabytes that the load writes: nothing was written; pass --allow-log-growth to accept that',
     );
-  const system = await systemOf(contacts, leader, names, false);
+  const system = await systemOf(contacts, leader, names, 'running');
   const service = await Client.connect({ workers: [leading, ...leader.workers.map(({ address }) => address)], tls });
   const close = (): Promise<void> => service.close().finally(system.close);
   return { ...system, service, keepsSyntheticLoad, local: null, pids: [process.pid], directory: null, close };

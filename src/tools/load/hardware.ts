@@ -67,6 +67,26 @@ export function diskIn({ rows, fileSystem }: DiskProbe, device: string | null = 
   return { writesPerSecond, p50Micros, p99Micros, bytesPerSecond, fileSystem, device };
 }
 
+/** Returns those of `scribes` that are known to store their logs on `device` of `host`. */
+export const scribesOn = (scribes: readonly ScribeHardware[], host: string, device: string | null): ScribeHardware[] =>
+  device === null ? [] : scribes.filter((it) => it.host === host && it.disk?.device === device);
+
+/** Returns all scribes on the drive of `scribe`, including that scribe. */
+export function sharersOf({ scribes }: Hardware, scribe: ScribeHardware): ScribeHardware[] {
+  const all = scribesOn(scribes, scribe.host, scribe.disk?.device ?? null);
+  return all.length === 0 ? [scribe] : all;
+}
+
+/** Returns the first scribe of each drive. */
+export const onePerDrive = (hardware: Hardware): ScribeHardware[] =>
+  hardware.scribes.filter((it) => sharersOf(hardware, it)[0] === it);
+
+/** Names the drive of a scribe: `disk of a on vm1`, or `shared disk of a, b, c on vm1`. */
+export function driveName(hardware: Hardware, scribe: ScribeHardware): string {
+  const ids = sharersOf(hardware, scribe).map(({ id }) => id);
+  return `${ids.length > 1 ? 'shared ' : ''}disk of ${ids.join(', ')} on ${scribe.host}`;
+}
+
 /** The scribe id under which a local log appears in reports. */
 export const LOCAL_LOG = 'log';
 

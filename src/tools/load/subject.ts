@@ -26,6 +26,8 @@ export interface MeasuredSystem {
   hardware(): Promise<Hardware>;
   /** Reads the resource counters of the load generator, the leader and the scribes. Never rejects. */
   readings(): Promise<readonly Reading[]>;
+  /** Reads the counters of the workers that do not lead, so that their work is not taken for noise. Never rejects. */
+  followers?(): Promise<readonly Reading[]>;
   /** Reads the stored log. The system drops no entry that a running scan still needs. Absent if unsupported. */
   readonly scan?: Scan;
   /** Returns the events that the scribes recorded: elections, snapshots and faults. Absent without scribes. */

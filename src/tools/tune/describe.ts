@@ -1,15 +1,12 @@
 /** Turns the report of `scriptorium tune` into sentences for the user, and into code and settings to paste. */
 
 import { formatCount, formatMicros, formatShare } from '../../base/format.ts';
-import { crowdingOf } from '../bench/summary.ts';
 import { freshSegmentsOf } from '../load/hardware.ts';
+import { doubtsAbout, doubtsAboutRounds } from '../load/noise.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Load, type Point, WORTH } from './load-choice.ts';
 import { ownerOf, type Setting } from './settings.ts';
 import { isMachine, type TuneReport } from './tune.ts';
-
-/** The report warns of noise if the throughput varies by more than this share from round to round. */
-const NOISY_SPREAD = 0.1;
 
 const WITHOUT_MACHINE = 'This load ran without a state machine. Yours will add time; use --machine to include it.';
 
@@ -87,18 +84,11 @@ export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
   return { text, isSure, advised: kind === 'behind' || kind === 'kept' ? setting : null };
 }
 
-export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRunning, absences }: TuneReport) {
-  const found = [...absences];
+export function warningsOf({ noise, spread, isComplete, choice, goal, absences }: TuneReport) {
+  const found = [...doubtsAbout(noise), ...absences];
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
   if (!choice.isKept) found.push(`No load meets ${goal?.text}. The chosen one has the lowest latency.`);
-  // Warn if other programs used the processors. Skip this for a cluster that was already running, because its servers
-  // would count as other programs.
-  if (!isRunning) found.push(...crowdingOf(othersShare));
-  if (spread > NOISY_SPREAD)
-    found.push(
-      `The throughput differed by ${formatShare(spread)} from round to round, so take the choice as a rough one.`,
-    );
-  return found;
+  return [...found, ...doubtsAboutRounds(spread)];
 }
 
 export const loadInWords = (report: TuneReport, { queueDepth, batch }: Load): string =>

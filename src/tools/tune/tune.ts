@@ -22,6 +22,7 @@ import { startCpuMeter } from '../load/cpu.ts';
 import { type Hardware, lastOfQuorum } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
+import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';
@@ -68,6 +69,8 @@ export interface TuneOptions {
   /** Aborting ends the measurement and keeps the results so far. If there are none, `run` rejects with ABORTED. */
   readonly signal: AbortSignal;
   onProgress(text: string): void;
+  /** Called before the first load, with a sentence about each host that is already busy. */
+  onDoubt?(text: string): void;
   /**
    * Called if the subject fails, for example because its disk is full. The measurement then ends with the results so
    * far. If there are none, `Tuning.run` rejects with the error.
@@ -141,8 +144,8 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly hardware: Hardware;
   /** A warning for each server that failed or stopped leading during the tuning. */
   readonly absences: readonly string[];
-  /** The share of the processors' time that other programs used during the tuning, from 0 to 1. */
-  readonly othersShare: number;
+  /** What other programs and hypervisors took from each host during the tuning. */
+  readonly noise: readonly HostNoise[];
   /** How much the throughput of the chosen load varied from round to round, as a share of its median. */
   readonly spread: number;
   /** False if time ran out before everything was measured once, or if the user ended the measurement. */
@@ -264,6 +267,7 @@ export class Tuning {
   readonly #targets: Target<unknown>[] = [];
   /** The servers' counters before each round. They reveal a server that was down for only part of the tuning. */
   readonly #readings: (readonly Reading[])[] = [];
+  readonly #noise: NoiseWatch;
   #start = performance.now();
   #lastProgressSecond = -1;
   #shortestWindow = SHORTEST_WINDOW_SECONDS;
@@ -272,17 +276,20 @@ export class Tuning {
 
   constructor(options: TuneOptions) {
     this.#options = options;
+    this.#noise = new NoiseWatch(options.subject.system);
     this.#signal = AbortSignal.any([options.signal, this.#failed.signal]);
   }
 
   async run(): Promise<TuneReport> {
     const { subject, goal, blockSize, seconds } = this.#options;
     const environment = describeEnvironment(subject.system); // before the tuning itself raises the load average
+    const { onDoubt } = this.#options;
+    if (onDoubt !== undefined) for (const doubt of await doubtsAtStart(subject.system)) onDoubt(doubt);
     const hardware = await subject.system.hardware();
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
     this.#start = performance.now();
-    const readCpu = startCpuMeter(subject.system.pids);
+    await this.#noise.sample();
     this.#reportProgress('warming up');
     await this.#measure(new Series({ queueDepth: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
     const loads = loadsFor(blockSize, isMachine(subject) ? [1] : BATCHES);
@@ -319,6 +326,7 @@ export class Tuning {
     const { settings, abRun } = await this.#compareSettings(tried);
     const applied = abRun?.verdict.kind === 'behind' ? await this.apply(tried, abRun.setting) : null;
     const isBetter = ['behind', 'kept'].includes(applied?.kind ?? abRun?.verdict.kind ?? '');
+    await this.#noise.sample();
     const last = await subject.system.readings();
     const used = this.#readings.map((before) => utilizationBetween(before, last));
     return {
@@ -335,7 +343,7 @@ export class Tuning {
       settings,
       abRun,
       applied,
-      othersShare: readCpu().othersShare,
+      noise: this.#noise.found,
       spread: spread(again.find(({ load }) => isSameLoad(load, choice.point))?.throughputs ?? []),
       isComplete: this.#isComplete,
       environment,
@@ -445,6 +453,7 @@ export class Tuning {
     worthwhile: (series: Series) => boolean,
     minRounds = 0,
   ): Promise<void> {
+    await this.#noise.sample();
     const end = this.#start + untilPart * this.#options.seconds * 1000;
     const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / Math.max(MIN_ROUNDS, 2 * minRounds);
     const window = Math.max(this.#shortestWindow, Math.min(LONGEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Stages, stagesBetween } from '../../../src/node/worker/health/stages.ts';
+import { aloneTable } from '../../../src/tools/bench/host-tables.ts';
 import { outliersOf } from '../../../src/tools/bench/outliers.ts';
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
 import { warningsOf } from '../../../src/tools/bench/summary.ts';
@@ -11,18 +12,16 @@ import { DISK, HARDWARE, madeUpRun, madeUpStep, syncsOf } from './made-up-run.ts
 const run = await madeUpRun({ queueDepth: 1, millis: [1], callsPerSecond: 10 });
 const warnings = (change: Partial<typeof run>): string => warningsOf({ ...run, ...change }).join();
 
-test('a run warns when other programs used the processors', () => {
-  const samples = [{ cpuSeconds: 1, othersShare: 0.5, blockedMicros: 0 }];
-  assert.match(warnings({ steps: [{ ...run.steps[0]!, samples }] }), /^Other programs used 50 %/);
+test('a run warns of each noisy host', () => {
+  const quiet = { host: 'vm1', seconds: 9, others: 0.1, stolen: 0.01 };
+  const noise = [quiet, { ...quiet, host: 'vm2', others: 0.5 }, { ...quiet, host: 'vm3', stolen: 0.12 }];
+  assert.match(warnings({ noise }), /^Other programs used 50 % .* of vm2 .*The hypervisor .* 12 % .* of vm3/);
 });
 
-test('a run warns of steal time', () => {
-  const utilization = run.steps[0]!.utilization.map((it) =>
-    it.id === 'c' ? { ...it, processors: { busy: 0.5, stolen: 0.12 } } : it,
-  );
-  assert.match(warnings({ steps: [{ ...run.steps[0]!, utilization }] }), /^The hypervisor took up to 12 % .* of vm3/);
-  const missed = { ...madeUpStep({ queueDepth: 1, millis: [90, 90, 90], callsPerSecond: 1 }), utilization };
-  assert.match(warnings({ p99Micros: 50_000, steps: [...run.steps, missed] }), /^The hypervisor took up to 12 %/);
+test('scribes that share a drive are shown as one drive', () => {
+  const scribes = HARDWARE.scribes.map((it) => (it.id === 'b' ? { ...it, host: 'vm1' } : it));
+  const disks = aloneTable({ ...HARDWARE, scribes }).rows.flatMap(([name, p50]) => (p50 === '' ? [] : name));
+  assert.deepEqual(disks, ['shared disk of a, b on vm1', 'c on vm3', 'a quorum of 2']);
 });
 
 test('a run warns of a slow disk that the quorum hides', () => {

@@ -228,9 +228,20 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
         : `tune: keeps the cluster busy for about ${seconds} s; its settings are restored ` +
             (settings.apply ? 'afterwards, unless a better setting is confirmed' : 'afterwards, even on a failure'),
     );
+    const onDoubt = (text: string): void => note(`tune: ${text}`);
     const onFailure = (error: unknown): number => failures.push(error);
     const keep = settings.apply ? (setting: Setting) => keepOnServers(settings, setting) : undefined;
-    const report = await new Tuning({ subject, keep, goal, blockSize, seconds, signal, onProgress, onFailure }).run();
+    const report = await new Tuning({
+      subject,
+      keep,
+      goal,
+      blockSize,
+      seconds,
+      signal,
+      onProgress,
+      onDoubt,
+      onFailure,
+    }).run();
     const [failure] = failures;
     if (failure === undefined) return { report, failure: null };
     if (!isScriptoriumError(failure)) throw failure;
