@@ -32,7 +32,7 @@ describe('tune', () => {
     assert.doesNotMatch(stdout, /nearer/);
     assert.match(stdout, /await client\.propose/);
     const report = JSON.parse(readFileSync(files[1]!, 'utf8'));
-    assert.equal(report.schema, 2);
+    assert.equal(report.schema, 3);
     assert.ok(report.points.some((point: object) => isDeepStrictEqual(point, report.choice.point)));
     assert.equal(stdout.includes(`What limits this load: ${report.limit?.what}`), report.limit !== null);
     assert.ok(report.settings.length > 0);

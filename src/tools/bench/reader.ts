@@ -8,7 +8,7 @@ import { isScriptoriumError } from '../../base/errors.ts';
 import { type Latencies, LatencyHistogram } from '../load/latencies.ts';
 import type { Target } from '../load/load.ts';
 import type { Calls, Follow } from '../load/subject.ts';
-import { sequenceOf } from '../load/workload.ts';
+import { sequenceOf } from '../load/values.ts';
 
 export interface ReaderStats {
   readonly latencyMicros: Latencies;

@@ -72,12 +72,12 @@ export async function measureTarget<Answer>(
   using sampler = startSampler(system.pids);
   const result = await runLoad(target, {
     ...options,
-    onStart: () => {
+    onStart: (recorder) => {
       readings.push(system.readings());
       cpu -= totalCpuSeconds(system.pids);
       startMillis = performance.now();
       sampler.take(); // discards the sample that covers the warm-up
-      options.onStart?.();
+      options.onStart?.(recorder);
     },
     onEnd: () => {
       readings.push(system.readings());

@@ -6,6 +6,8 @@ import { build, decodeFromCompressedBase64, encodeIntoCompressedBase64, JsHistog
 
 /** Percentiles in microseconds. */
 export interface Latencies {
+  /** The number of samples behind the percentiles. Each call is one sample. */
+  readonly count: number;
   readonly p50: number;
   readonly p90: number;
   readonly p99: number;
@@ -13,6 +15,11 @@ export interface Latencies {
   readonly p9999: number;
   readonly max: number;
 }
+
+export type Percentile = Exclude<keyof Latencies, 'count'>;
+
+/** A coarse histogram distinguishes this many latencies between a value and its double. They are 9 % apart. */
+const COARSE_STEPS = 8;
 
 /** The highest latency that a histogram can hold: ten minutes. Longer latencies are recorded as this value. */
 const HIGHEST_MICROS = 600_000_000;
@@ -53,6 +60,7 @@ export class LatencyHistogram {
 
   summary(): Latencies {
     return {
+      count: this.count,
       p50: this.percentile(50),
       p90: this.percentile(90),
       p99: this.percentile(99),
@@ -60,6 +68,17 @@ export class LatencyHistogram {
       p9999: this.percentile(99.99),
       max: this.percentile(100),
     };
+  }
+
+  /** Returns a copy whose encoding is small. Latencies are rounded up by at most 10 %, but never above the maximum. */
+  coarse(): LatencyHistogram {
+    const copy = new LatencyHistogram();
+    const max = this.percentile(100);
+    for (const { micros, count } of bucketsOf(this.#micros as JsHistogram)) {
+      const rounded = 2 ** (Math.ceil(Math.log2(micros) * COARSE_STEPS) / COARSE_STEPS);
+      copy.record(Math.min(max, Math.max(micros, Math.floor(rounded))) / 1000, count);
+    }
+    return copy;
   }
 
   /** Returns the histogram as base64 text, in HdrHistogram's compressed format V2. */
@@ -76,6 +95,10 @@ export function countsOf(encoded: string): { readonly micros: number; readonly c
   const histogram = decodeFromCompressedBase64(encoded, BITS_PER_COUNT);
   if (!(histogram instanceof JsHistogram) || histogram.numberOfSignificantValueDigits !== SIGNIFICANT_DIGITS)
     throw new TypeError(`the text must be a histogram with ${SIGNIFICANT_DIGITS} significant digits`);
+  return bucketsOf(histogram);
+}
+
+function bucketsOf(histogram: JsHistogram): ReturnType<typeof countsOf> {
   const counts = [];
   for (let bucket = 0; bucket < histogram.countsArrayLength; bucket += 1) {
     const count = histogram.getCountAtIndex(bucket);

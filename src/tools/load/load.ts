@@ -34,14 +34,14 @@ export interface LoadOptions {
   readonly rate: number | null;
   /** Number of entries in each call. */
   readonly batch: number;
-  /** How long to measure. Need not be an integer. */
+  /** How long to measure. Need not be an integer. With Infinity, the load runs until `signal` is aborted. */
   readonly seconds: number;
   /** The maximum duration of the unmeasured warm-up. The warm-up ends earlier once the throughput is steady. */
   readonly warmupSeconds: number;
   /** How long to wait for unanswered calls after the measurement. The default, 15 s, exceeds a client's timeout. */
   readonly timeoutSeconds?: number;
   /** Called when the warm-up ends and the measurement starts. */
-  readonly onStart?: () => void;
+  readonly onStart?: (recorder: Recorder) => void;
   /** Called when the measurement ends, before unanswered calls are awaited. */
   readonly onEnd?: () => void;
   /** Called once a second with the results so far. */
@@ -153,9 +153,9 @@ class Load<Answer> {
   async #keepTime(): Promise<void> {
     const { seconds, onProgress } = this.#options;
     await this.#warmUp();
-    this.#options.onStart?.();
     const start = performance.now();
     this.#recorder = new Recorder(start);
+    this.#options.onStart?.(this.#recorder);
     this.#dueMillis = Math.max(this.#dueMillis, start); // discard any backlog of the warm-up
     for (let second = 0; second < seconds; ) {
       second = Math.min(second + 1, seconds);

@@ -6,6 +6,12 @@
 import { sum } from '../../base/statistics.ts';
 import { type Latencies, LatencyHistogram } from './latencies.ts';
 
+/**
+ * An exact histogram of a busy second takes kilobytes, which adds up to hundreds of megabytes in a day. So only this many
+ * seconds keep an exact histogram, and later seconds keep a coarse one. Percentiles are computed before that rounding.
+ */
+const EXACT_SECONDS = 300;
+
 export interface Second {
   /** Number of entries acknowledged in this second. */
   readonly acknowledged: number;
@@ -13,7 +19,7 @@ export interface Second {
   readonly p50Micros: number;
   readonly p99Micros: number;
   readonly maxMicros: number;
-  /** The latencies of the calls that ended in this second, in the same format as `Recorded.histogram`. */
+  /** The latencies of the calls that ended in this second, encoded like `Recorded.histogram`. See EXACT_SECONDS. */
   readonly histogram: string;
 }
 
@@ -48,6 +54,7 @@ export class Recorder {
   readonly #thisSecond = new LatencyHistogram();
   readonly #errors: Record<string, number> = {};
   readonly #perSecond: Second[] = [];
+  #windows: readonly LatencyHistogram[] = [];
   readonly #startMillis: number;
   #lastMillis: number;
   #longestGapMillis = 0;
@@ -79,6 +86,19 @@ export class Recorder {
     return sum(Object.values(this.#errors));
   }
 
+  /**
+   * Starts to collect the latencies of the calls that end from now on. The returned function closes the window and returns
+   * them. Windows may overlap. A call that a fault stalls ends after the fault, so close its window after the recovery.
+   */
+  openWindow(): () => Latencies {
+    const window = new LatencyHistogram();
+    this.#windows = [...this.#windows, window];
+    return () => {
+      this.#windows = this.#windows.filter((other) => other !== window);
+      return window.summary();
+    };
+  }
+
   acknowledge(entries: number, dueMillis: number, sentMillis: number, nowMillis: number): void {
     this.wait(dueMillis, sentMillis, nowMillis);
     if (nowMillis > this.#endMillis) return;
@@ -97,12 +117,14 @@ export class Recorder {
       this.passed(nowMillis);
       this.#thisSecond.record(nowMillis - dueMillis);
     }
+    for (const window of this.#windows) window.record(nowMillis - dueMillis);
     this.#service.record(nowMillis - sentMillis);
   }
 
   /** Records calls that were due, but could not be made before the measured time was over. */
   missed(dueMillis: number, nowMillis: number, calls: number): void {
     this.#openAtEnd += calls;
+    for (const window of this.#windows) window.record(nowMillis - dueMillis, calls);
     this.#latencies.record(nowMillis - dueMillis, calls);
   }
 
@@ -115,7 +137,7 @@ export class Recorder {
         p50Micros: this.#thisSecond.percentile(50),
         p99Micros: this.#thisSecond.percentile(99),
         maxMicros: this.#thisSecond.percentile(100),
-        histogram: this.#thisSecond.encoded(),
+        histogram: (this.#perSecond.length < EXACT_SECONDS ? this.#thisSecond : this.#thisSecond.coarse()).encoded(),
       });
       this.#acknowledgedBefore = this.#acknowledged;
       this.#failedBefore = this.failed;

@@ -1,8 +1,8 @@
 /** The goal of `scriptorium tune`: the highest throughput, optionally subject to a latency limit. */
-import type { Latencies } from '../load/latencies.ts';
+import type { Latencies, Percentile } from '../load/latencies.ts';
 
 interface LatencyGoal {
-  readonly percentile: keyof Latencies;
+  readonly percentile: Percentile;
   /** The percentile must be below this many microseconds. */
   readonly belowMicros: number;
   /** The goal as the user wrote it, such as `p99<2ms`. */
@@ -14,7 +14,7 @@ export type Goal = LatencyGoal | null;
 
 export const MAX_THROUGHPUT = 'max-throughput';
 
-const PERCENTILES: Readonly<Record<string, keyof Latencies>> = { p50: 'p50', p90: 'p90', p99: 'p99', 'p99.9': 'p999' };
+const PERCENTILES: Readonly<Record<string, Percentile>> = { p50: 'p50', p90: 'p90', p99: 'p99', 'p99.9': 'p999' };
 const UNITS: Readonly<Record<string, number>> = { us: 1, µs: 1, ms: 1000, s: 1_000_000 };
 
 /** Parses `max-throughput`, or a latency such as `p99<2ms`. Returns undefined for any other text. */

@@ -2,7 +2,7 @@
  * Chooses the best load from the measurements of `scriptorium tune`. A load is a number of calls in flight and a number
  * of commands per call. The goal is the user's latency limit. `keeps`, `kept` and `isKept` refer to meeting that goal.
  */
-import type { Latencies } from '../load/latencies.ts';
+import type { Latencies, Percentile } from '../load/latencies.ts';
 import { type Goal, keeps } from './goal.ts';
 
 export interface Load {
@@ -88,7 +88,7 @@ export function isFarBeyond({ queueDepth, batch }: Load, points: readonly Point[
 }
 
 /** Returns the points that no other point beats in both throughput and latency, in order of rising throughput. */
-export function frontierOf(points: readonly Point[], percentile: keyof Latencies): readonly Point[] {
+export function frontierOf(points: readonly Point[], percentile: Percentile): readonly Point[] {
   const frontier: Point[] = [];
   for (const point of points.toSorted((left, right) => right.throughput - left.throughput)) {
     const lowest = frontier.at(-1)?.latencyMicros[percentile] ?? Number.POSITIVE_INFINITY;

@@ -20,7 +20,7 @@ import type { Limit } from '../bench/limit.ts';
 import { failedCalls, measureTarget } from '../bench/report.ts';
 import { startCpuMeter } from '../load/cpu.ts';
 import { type Hardware, lastOfQuorum } from '../load/hardware.ts';
-import type { Latencies } from '../load/latencies.ts';
+import type { Percentile } from '../load/latencies.ts';
 import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
 import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
@@ -232,12 +232,13 @@ class Series {
   get point(): Point | null {
     const counting = this.#counting;
     if (counting.length === 0) return null;
-    const middle = (percentile: keyof Latencies): number =>
+    const middle = (percentile: Percentile): number =>
       median(counting.map(({ latencyMicros }) => latencyMicros[percentile]))!;
     return {
       ...this.load,
       throughput: median(counting.map(({ throughput }) => throughput))!,
       latencyMicros: {
+        count: counting.reduce((total, { latencyMicros }) => total + latencyMicros.count, 0),
         p50: middle('p50'),
         p90: middle('p90'),
         p99: middle('p99'),

@@ -58,3 +58,15 @@ test('a call that fails after the load was stopped does not count as a failure',
   await assert.rejects(open);
   assert.deepEqual(errors, {});
 });
+
+test('a load without a time limit runs until it is aborted, and keeps its results', async () => {
+  const stop = new AbortController();
+  const target = {
+    caller: () => () => new Promise((resolve) => setImmediate(resolve)),
+    acknowledged: (_: unknown, first: number) => {
+      if (first === 50) stop.abort();
+    },
+  };
+  const options = { queueDepth: 1, rate: null, batch: 1, seconds: Infinity, warmupSeconds: 0, signal: stop.signal };
+  assert.ok((await runLoad(target, options)).acknowledged >= 50);
+});

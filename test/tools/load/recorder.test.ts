@@ -107,3 +107,29 @@ describe('an encoded histogram', () => {
     for (const text of ['', cutOff, coarse]) assert.throws(() => countsOf(text));
   });
 });
+
+test('a window has the latencies of the calls that ended while it was open, and their count', () => {
+  const recorder = new Recorder(0);
+  recorder.acknowledge(1, 0, 0, 500);
+  const close = recorder.openWindow();
+  recorder.acknowledge(8, 900, 900, 910);
+  recorder.acknowledge(8, 1100, 1100, 1120);
+  near(close().p99, 20_000);
+  recorder.acknowledge(1, 0, 0, 1500);
+  assert.equal(close().count, 2);
+  assert.equal(finished(recorder, 2000).latencyMicros.count, 4);
+});
+
+test('late in a long load, the histogram of a second is small and still counts every call', () => {
+  const recorder = new Recorder(0);
+  for (let call = 1; call <= 20_000; call += 1) recorder.acknowledge(1, 300_000 - call / 200, 300_000, 300_001);
+  const { histogram, maxMicros } = finished(recorder, 301_000).perSecond[300]!;
+  const counts = countsOf(histogram);
+  assert.ok(histogram.length < 300 && counts.length < 60, histogram);
+  assert.equal(
+    counts.reduce((total, { count }) => total + count, 0),
+    20_000,
+  );
+  near(maxMicros, 101_000);
+  assert.equal(counts.at(-1)!.micros, maxMicros);
+});

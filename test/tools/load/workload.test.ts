@@ -3,11 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import createKeyValueStore from '../../../src/apps/kv/machine.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
-import { appendWorkload, keyValueWorkload, sequenceOf } from '../../../src/tools/load/workload.ts';
+import { sequenceOf } from '../../../src/tools/load/values.ts';
+import { appendWorkload, keyValueWorkload } from '../../../src/tools/load/workload.ts';
 
 test('a key-value workload gives each sequence number a distinct, repeatable command', () => {
   const command = keyValueWorkload(64);
-  assert.deepEqual(keyValueWorkload(64)(12_345), command(12_345));
+  assert.deepEqual(command(12_345, command(1)), command(12_345));
   const texts = Array.from({ length: 25_000 }, (_, sequence) => command(sequence).toString('latin1'));
   assert.equal(new Set(texts).size, texts.length);
 });
@@ -18,7 +19,8 @@ test('an append workload gives each value its size, its number and fresh random 
     const made = value(sequence, value(7));
     assert.equal(made.length, 256);
     assert.equal(sequenceOf(made, 256), sequence);
-    assert.deepEqual(made, appendWorkload(256)(sequence));
+    assert.deepEqual(made, value(sequence));
+    assert.notDeepEqual(made, appendWorkload(256)(sequence), 'the next load must not repeat this value');
     assert.ok(!value(sequence + 1).includes(made.subarray(-16)));
   }
 });

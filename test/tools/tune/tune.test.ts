@@ -26,7 +26,15 @@ import { loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../.
 /** Returns a measured load whose median is half of `millis`, and whose other percentiles equal `millis`. */
 function point(queueDepth: number, batch: number, throughput: number, millis: number): Point {
   const micros = millis * 1000;
-  const latencyMicros = { p50: micros / 2, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros };
+  const latencyMicros = {
+    count: 1000,
+    p50: micros / 2,
+    p90: micros,
+    p99: micros,
+    p999: micros,
+    p9999: micros,
+    max: micros,
+  };
   return { queueDepth, batch, throughput, latencyMicros };
 }
 
@@ -216,7 +224,7 @@ const steady = (throughput: number, micros: number): Point => ({
   queueDepth: 8,
   batch: 1,
   throughput,
-  latencyMicros: { p50: micros, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros },
+  latencyMicros: { count: 1000, p50: micros, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros },
 });
 
 test('the table shows settings relative to the defaults, and the best setting with its second measurement', () => {
