@@ -110,10 +110,11 @@ export class NoiseWatch {
     this.#processes = processes;
   }
 
-  /** Reads all counters. Sample often if remote servers restart, because a period with such a restart is left out. */
-  async sample(): Promise<void> {
+  /** Takes readings and returns them. Sample often if remote servers restart, because such a period is left out. */
+  async sample(): Promise<readonly Reading[]> {
     const followers = (await this.#processes.followers?.()) ?? [];
-    const hosts = countersByHost([...followers, ...(await this.#processes.readings())]);
+    const readings = await this.#processes.readings();
+    const hosts = countersByHost([...followers, ...readings]);
     for (const [host, after] of hosts) {
       const before = this.#last.get(host);
       const noise = before === undefined ? null : noiseBetween(host, before, after);
@@ -123,6 +124,7 @@ export class NoiseWatch {
         this.#bursts.set(host, noise);
     }
     this.#last = hosts;
+    return readings;
   }
 
   /** The mean noise of each host so far. If a mean would hide a burst of steal time, the worst burst replaces it. */

@@ -290,7 +290,6 @@ export class Tuning {
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
     this.#start = performance.now();
-    await this.#noise.sample();
     this.#reportProgress('warming up');
     await this.#measure(new Series({ queueDepth: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
     const loads = loadsFor(blockSize, isMachine(subject) ? [1] : BATCHES);
@@ -327,8 +326,7 @@ export class Tuning {
     const { settings, abRun } = await this.#compareSettings(tried);
     const applied = abRun?.verdict.kind === 'behind' ? await this.apply(tried, abRun.setting) : null;
     const isBetter = ['behind', 'kept'].includes(applied?.kind ?? abRun?.verdict.kind ?? '');
-    await this.#noise.sample();
-    const last = await subject.system.readings();
+    const last = await this.#noise.sample();
     const used = this.#readings.map((before) => utilizationBetween(before, last));
     return {
       schema: TUNE_SCHEMA,
@@ -454,12 +452,11 @@ export class Tuning {
     worthwhile: (series: Series) => boolean,
     minRounds = 0,
   ): Promise<void> {
-    await this.#noise.sample();
     const end = this.#start + untilPart * this.#options.seconds * 1000;
     const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / Math.max(MIN_ROUNDS, 2 * minRounds);
     const window = Math.max(this.#shortestWindow, Math.min(LONGEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));
     for (let round = 1; all.some(worthwhile); round += 1) {
-      this.#readings.push(await this.#options.subject.system.readings());
+      this.#readings.push(await this.#noise.sample());
       for (const series of round % 2 === 1 ? all : all.toReversed()) {
         const hasEnough = minRounds > 0 ? round > minRounds : all.some(({ point }) => point !== null);
         if ((hasEnough && performance.now() >= end) || this.#signal.aborted) {

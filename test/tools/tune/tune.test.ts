@@ -201,6 +201,7 @@ test('the terminal, the page, the code and the settings file give the same advic
       ...measured,
       isComplete: true,
       spread: 0,
+      noise: [],
       abRun: kind === 'unmeasured' ? null : { setting: { option: 'maxBlockBytes', value: 65_536 }, verdict },
       applied: isVerdict || kind === 'unmeasured' ? null : { kind, ratio: kind === 'worse' ? 0.8 : 1.2 },
     };
