@@ -89,13 +89,21 @@ export class Values {
     const half = mix(high ^ mix(low));
     this.#maskView.setInt32(0, half);
     this.#maskView.setInt32(4, mix(low ^ half));
-    const mask = this.#mask;
+    const mask = this.#mask[0]!;
     const body = this.#body;
     const random = this.#random;
     const words = body.length | 0;
     for (let start = 0; start < words; start += CHUNK_WORDS) {
       const end = (start + Math.round(Math.min(CHUNK_WORDS, words - start) * this.#randomShare)) | 0;
-      for (let at = start; at < end; at += 1) body[at] = random[at]! ^ mask[0]!;
+      let at = start;
+      // V8 checks both arrays again in every round, so a round handles four words.
+      for (; at + 4 <= end; at += 4) {
+        body[at] = random[at]! ^ mask;
+        body[at + 1] = random[at + 1]! ^ mask;
+        body[at + 2] = random[at + 2]! ^ mask;
+        body[at + 3] = random[at + 3]! ^ mask;
+      }
+      for (; at < end; at += 1) body[at] = random[at]! ^ mask;
     }
     return this.#value;
   }

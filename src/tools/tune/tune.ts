@@ -264,8 +264,6 @@ export class Tuning {
   readonly #options: TuneOptions;
   readonly #failed = new AbortController();
   readonly #signal: AbortSignal;
-  /** The `Target` that makes the calls, by batch size. Targets are cached because each prepares 1 MiB of values. */
-  readonly #targets: Target<unknown>[] = [];
   /** The servers' counters before each round. They reveal a server that was down for only part of the tuning. */
   readonly #readings: (readonly Reading[])[] = [];
   readonly #noise: NoiseWatch;
@@ -376,10 +374,10 @@ export class Tuning {
     this.#shortestWindow = Math.max(SHORTEST_WINDOW_SECONDS, seconds);
   }
 
+  /** Each measurement gets a new target, because a reused target would write the same values again. */
   #targetOf({ batch }: Load): Target<unknown> {
     const { subject, blockSize } = this.#options;
-    this.#targets[batch] ??= subject.target({ batch, blockSize, compressibility: 0 });
-    return this.#targets[batch];
+    return subject.target({ batch, blockSize, compressibility: 0 });
   }
 
   /** Runs the load once more to find its bottleneck. Resolves to null if the bottleneck is unknown. */

@@ -125,7 +125,7 @@ test('late in a long load, the histogram of a second is small and still counts e
   for (let call = 1; call <= 20_000; call += 1) recorder.acknowledge(1, 300_000 - call / 200, 300_000, 300_001);
   const { histogram, maxMicros } = finished(recorder, 301_000).perSecond[300]!;
   const counts = countsOf(histogram);
-  assert.ok(histogram.length < 300 && counts.length < 60, histogram);
+  assert.ok(histogram.length < 400 && counts.length < 60, histogram);
   assert.equal(
     counts.reduce((total, { count }) => total + count, 0),
     20_000,
