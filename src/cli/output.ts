@@ -77,6 +77,39 @@ export function progressLine(): { update(text: string): void; end(): void } {
   };
 }
 
+/** In a file or a pipe, each pause between two lines of `runProgress` is `growth` times as long as the previous pause. */
+const PROGRESS_PAUSE = { firstMillis: 2000, growth: 3, longestMillis: 300_000 };
+
+/**
+ * Shows the progress of a long run. A terminal gets one line, which `update` overwrites and `end` erases. A file or a
+ * pipe gets only a few of the updates: five in the first two minutes, and later one every five minutes.
+ * `note` prints a line that stays.
+ */
+export function runProgress(
+  output: { isTTY?: boolean; columns?: number; write(text: string): unknown } = process.stderr,
+): { update(text: string): void; note(text: string): void; end(): void } {
+  let pauseMillis = PROGRESS_PAUSE.firstMillis;
+  let dueMillis = 0;
+  const overwrite = (text: string): void => {
+    // A line that wraps could not be overwritten.
+    if (output.isTTY) output.write(`\r\u001b[2K${text.slice(0, (output.columns || 80) - 1)}`);
+  };
+  return {
+    update(text) {
+      overwrite(text);
+      if (output.isTTY || performance.now() < dueMillis) return;
+      output.write(`${text}\n`);
+      dueMillis = performance.now() + pauseMillis;
+      pauseMillis = Math.min(PROGRESS_PAUSE.longestMillis, pauseMillis * PROGRESS_PAUSE.growth);
+    },
+    note(text) {
+      overwrite('');
+      output.write(`${aimedAt(notedShard, text)}\n`);
+    },
+    end: () => overwrite(''),
+  };
+}
+
 /**
  * Returns a function that shows the progress of a named step on standard error; `share` runs from 0 to 1. Progress is
  * shown in increments of 5 %, so that a log file stays short.

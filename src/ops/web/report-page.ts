@@ -12,7 +12,7 @@ export interface Tile {
   readonly note: string;
   /** Colours the tile. Set it only if the tile says whether a result is good or bad. */
   readonly health?: 'good' | 'warning' | 'bad';
-  /** Set this if the value is a phrase instead of a number. Such a tile is wide, and is shown in a second row. */
+  /** Set this if the value is a phrase instead of a number. Such a tile is wide, and follows the narrow tiles. */
   readonly isWide?: boolean;
 }
 
@@ -35,13 +35,20 @@ export interface Table {
   readonly isHalf?: boolean;
 }
 
-export interface Page {
+/** The first screen of a report, on a page and in a terminal: whether to trust the result, the result, and its limit. */
+export interface Headline {
+  /** Reasons to doubt the results, the gravest first. They are shown above the verdict. */
+  readonly warnings: readonly string[];
+  /** The verdict, then the main result, and then any further results. */
+  readonly tiles: readonly Tile[];
+  /** What limits the main result. */
+  readonly limit?: Tile | undefined;
+}
+
+export interface Page extends Headline {
   readonly title: string;
   /** What was measured, where and when. */
   readonly subtitle: string;
-  readonly tiles: readonly Tile[];
-  /** Caveats about the results, which are shown below the tiles. */
-  readonly warnings: readonly string[];
   readonly charts: readonly Chart[];
   /** Snippets of code for the reader to copy. */
   readonly code?: readonly { readonly title: string; readonly text: string }[];
@@ -82,7 +89,21 @@ const tileOf = ({ label, value, note, health, isWide }: Tile): string =>
   `<div class="tile ${health ?? ''}${isWide === true ? ' wide' : ''}"><div class="note">${textOf(label)}</div>` +
   `<div class="value">${textOf(value)}</div><div class="note">${textOf(note)}</div></div>`;
 
-const tileRow = (tiles: readonly Tile[]): string => `<div class="tiles">${tiles.map(tileOf).join('\n')}</div>`;
+const tileRow = (tiles: readonly Tile[]): string =>
+  tiles.length === 0 ? '' : `<div class="tiles">${tiles.map(tileOf).join('\n')}</div>`;
+
+/** Puts the limit before all further results, so that the limit is on the first screen of a phone too. */
+function headlineOf({ warnings, tiles, limit }: Headline): string {
+  const tone = tiles.some(({ health }) => health === 'bad') ? 'bad' : 'warning';
+  const doubts = warnings.map((warning) => `<p>${textOf(warning)}</p>`).join('');
+  const further = tiles.slice(2);
+  return [
+    doubts === '' ? '' : `<div class="tile caution ${tone}">${doubts}</div>`,
+    tileRow([...tiles.slice(0, 2), ...(limit === undefined ? [] : [{ ...limit, isWide: true }])]),
+    tileRow(further.filter(({ isWide }) => isWide !== true)),
+    tileRow(further.filter(({ isWide }) => isWide === true)),
+  ].join('\n');
+}
 
 /** The cells of a column may wrap if any of them has more characters than this. */
 const PROSE_LENGTH = 32;
@@ -120,20 +141,13 @@ const chartOf = ({ title, unit, note, isWide }: Chart): string =>
 
 /** Returns the complete HTML of a report page. */
 export function pageOf(page: Page): string {
-  const { title, subtitle, tiles, warnings, charts, code = [], tables, summary, report } = page;
-  const isBad = tiles.some(({ health }) => health === 'bad');
-  const words = tileRow(tiles.filter(({ isWide }) => isWide === true));
+  const { title, subtitle, charts, code = [], tables, summary, report } = page;
   const sentences = summary.map((sentence) => `<li>${escaped(sentence)}</li>`).join('\n');
-  const caution =
-    warnings.length === 0
-      ? ''
-      : `<div class="tile caution ${isBad ? 'bad' : 'warning'}">${textOf(warnings.join('\n'))}</div>`;
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escaped(title)}</title>
 <style>${inlineStyle()}</style></head><body class="report">
 <header><h1>${escaped(title)}</h1><span class="note">${textOf(subtitle)}</span></header>
-${tileRow(tiles.filter(({ isWide }) => isWide !== true))}
-${isBad ? caution + words : words + caution}
+${headlineOf(page)}
 <div class="cards">${charts.map(chartOf).join('\n')}
 ${code.map((snippet) => `<section class="wide"><h2>${escaped(snippet.title)}</h2><pre>${escaped(snippet.text)}</pre></section>`).join('\n')}
 ${tables.map(tableOf).join('\n')}

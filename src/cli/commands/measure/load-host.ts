@@ -19,7 +19,7 @@ import { sh } from '../../../tools/fleet/shell.ts';
 import { readSettings } from '../../options/machine-settings.ts';
 import { badOption, type Option, refuse, toggle } from '../../options/options.ts';
 import { machineAt } from '../../options/shared.ts';
-import { note, printable, progressLine } from '../../output.ts';
+import { printable, runProgress } from '../../output.ts';
 
 /** The value of `--load-on` that means the user's own machine. */
 const HERE = 'here';
@@ -183,25 +183,9 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
   const fleet = settings.cluster === undefined ? null : await Fleet.beside(settings.cluster);
   if (fleet === null && (settings.loadOn ?? HERE) !== HERE)
     throw badOption("--load-on requires --cluster with a fleet's cluster file; otherwise run the command on that host");
-  const line = progressLine();
-  let isOpen = false;
-  const endLine = (): void => {
-    if (isOpen) line.end();
-    isOpen = false;
-  };
+  const line = runProgress();
   const names = Object.fromEntries((fleet?.hosts ?? []).map(({ address, name }) => [address, name]));
-  const context: RunContext = {
-    signal,
-    names,
-    note(text) {
-      endLine();
-      note(text);
-    },
-    progress(text) {
-      isOpen = true;
-      line.update(text);
-    },
-  };
+  const context: RunContext = { signal, names, note: line.note, progress: line.update };
   try {
     if (fleet === null || settings.loadOn === HERE) return await measure(settings, context);
     const named = namedHost(fleet, settings);
@@ -224,6 +208,6 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
     const file = host.path('logs', `${command}.json`);
     return (await runJob(host, { version: VERSION, command, settings: there, file, names }, context)) as Result;
   } finally {
-    endLine();
+    line.end();
   }
 }
