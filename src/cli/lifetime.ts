@@ -66,3 +66,12 @@ export async function orStop<T>(needed: Promise<T>, stop: () => Promise<void>): 
     throw error;
   }
 }
+
+/**
+ * Lets a long run go on when its terminal closes, as at the end of an ssh session. The process then gets SIGHUP, and each
+ * write to the terminal fails. Use this only in a command that ends by itself, and that writes its results to files.
+ */
+export function outliveTerminal(): void {
+  process.on('SIGHUP', () => {});
+  process.stdout.removeAllListeners('error').on('error', () => {});
+}
