@@ -21,6 +21,7 @@ import { doubtsAbout, isRepeatable } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { absencesIn } from '../load/utilization.ts';
 import { refusalsOf } from '../machine/costs.ts';
+import { describeErrors } from '../machine/errors.ts';
 import type { Answer } from './answer.ts';
 import type { Limit } from './limit.ts';
 import { type BenchReport, callersOf, failedCalls, settingOf } from './report.ts';
@@ -97,6 +98,8 @@ export function verdictOf(run: BenchRun): Tile {
   const label = 'Verdict';
   const note = readBack === null ? 'this run does not verify the writes on the disks' : foundOf(readBack);
   if (readBack !== null && !isComplete(readBack)) return { label, value: '✗ Writes lost', note, health: 'bad' };
+  const thrown = run.machine?.errors && describeErrors(run.machine.errors);
+  if (thrown) return { label, value: '✗ Machine errors', note: thrown, health: 'bad' };
   const warning = (value: string, why: string): Tile => ({ label, value: `! ${value}`, note: why, health: 'warning' });
   if (Object.keys(errors).length > 0) return warning('Calls failed', `${formatFailures(errors)}; ${note}`);
   if (!run.isComplete) return warning('Stopped early', 'not everything was measured');

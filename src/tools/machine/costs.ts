@@ -9,16 +9,21 @@ import { formatShare } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
 import type { Table } from '../../ops/web/report-page.ts';
 import type { UserMachine } from './calls.ts';
+import type { MachineErrors } from './errors.ts';
 
 export interface MachineCosts {
   /** The share of calls that the state machine refused during the benchmark's loads, from 0 to 1. */
   readonly refusedShare: number;
+  /** What has thrown during the benchmark's loads. */
+  readonly errors?: MachineErrors;
   /** One element for each command. The first is an empty command, which shows the fixed cost of a call. */
   readonly commands: readonly {
     name: string;
     calls: number;
     refused: number;
-    /** The median time to apply a call, counting only calls that took effect. Null if all were refused. */
+    /** The number of calls that threw an error, which is a bug and not a refusal. */
+    threw: number;
+    /** The median time to apply a call, counting only calls that took effect. Null if none did. */
     applyMicros: number | null;
     /** The reason for the last refusal. */
     why: string;
@@ -37,6 +42,7 @@ export async function measureCommands(machine: UserMachine): Promise<MachineCost
   const rows = [{ name: '(empty)' }, ...machine.commands].map(({ name }) => ({
     name,
     why: '',
+    threw: 0,
     micros: [] as number[],
   }));
   const next = machine.mix();
@@ -56,24 +62,25 @@ export async function measureCommands(machine: UserMachine): Promise<MachineCost
     // up until the machine reports an overload. Stop measuring at that point.
     if (calls > 0 && applied.some((it) => it.isOverloaded)) break;
     calls += ROUNDS_AT_ONCE;
-    for (const [at, { ending, micros, text }] of applied.entries())
+    for (const [at, { ending, micros, text, isDeliberate, isOverloaded }] of applied.entries())
       if (ending === 'returned') rows[at % rows.length]!.micros.push(micros);
+      else if (ending === 'failed' && !isDeliberate && !isOverloaded) rows[at % rows.length]!.threw += 1;
       else rows[at % rows.length]!.why = text;
   }
-  return rows.map(({ name, micros, why }) => {
+  return rows.map(({ name, micros, why, threw }) => {
     // Ignore the first half of the calls, during which the JIT compiler warms up.
     const warm = micros.slice(micros.length / 2);
-    return { name, why, calls, refused: calls - micros.length, applyMicros: median(warm) ?? null };
+    return { name, why, calls, threw, refused: calls - threw - micros.length, applyMicros: median(warm) ?? null };
   });
 }
 
 export const costTable = ({ commands, refusedShare }: MachineCosts): Table => ({
   title: 'What each command costs',
   note: `Median time to apply a call that takes effect, in a log entry of its own. Under load, ${formatShare(refusedShare)} of all calls were refused.`,
-  head: ['command', 'µs', 'beyond empty', 'refused'],
-  rows: commands.map(({ name, calls, refused, applyMicros: micros }) => {
+  head: ['command', 'µs', 'beyond empty', 'refused', 'threw'],
+  rows: commands.map(({ name, calls, refused, threw, applyMicros: micros }) => {
     const beyond = (base: number): string => (micros === null ? '' : (micros - base).toFixed(1));
-    return [name, beyond(0), beyond(commands[0]?.applyMicros ?? 0), formatShare(refused / calls)];
+    return [name, beyond(0), beyond(commands[0]?.applyMicros ?? 0), formatShare(refused / calls), threw > 0 ? formatShare(threw / calls) : ''];
   }),
 });
 

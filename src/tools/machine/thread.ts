@@ -19,6 +19,7 @@ import { Entry } from '../../node/machine/entry.ts';
 import { describeWrong, isResult, textOf } from '../../node/machine/result-writer.ts';
 import { MAX_DIGEST_CHARACTERS } from '../../node/machine/runner.ts';
 import { importCalls } from './calls-module.ts';
+import { isDeliberate } from './errors.ts';
 
 const { invariants = {} } = await importCalls(workerData.callsText);
 const load = exactLoader(workerData);
@@ -61,10 +62,18 @@ let machine = create();
 function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { command: Uint8Array | null }) {
   const command = entry.command ?? ownCall(TYPED_COMMAND.calls);
   const context = new Entry(entry.index, entry.term, entry.timestampMillis);
-  const seen = { index: entry.index, micros: 0, isOverloaded: false, isWorded: false };
+  const seen = { index: entry.index, micros: 0, isOverloaded: false, isWorded: false, isDeliberate: false };
+  const applyCommand = () => {
+    try {
+      return machine.apply(command, context);
+    } catch (error) {
+      seen.isDeliberate = isDeliberate(error);
+      throw error;
+    }
+  };
   const { outcome, answer } = observe(isTyped, () => {
     const start = performance.now();
-    const result = entry.command || isTyped ? machine.apply(command, context) : undefined;
+    const result = entry.command || isTyped ? applyCommand() : undefined;
     seen.micros = 1000 * (performance.now() - start);
     if (result === undefined) return;
     if (!isResult(result)) throw new Error(`the state machine returned ${describeWrong(result)}`);

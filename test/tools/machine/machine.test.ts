@@ -4,6 +4,9 @@ import { test } from 'node:test';
 import { loadMachine } from '../../../src/tools/machine/calls.ts';
 import { costTable, measureCommands, refusalsOf } from '../../../src/tools/machine/costs.ts';
 import { type Answered, ReplayChecker } from '../../../src/tools/stress/machine/checker.ts';
+import { Client } from '../../../src/node/client/client.ts';
+import { verdictOf } from '../../../src/tools/bench/summary.ts';
+import { machineSubject, watchTimers } from '../../../src/tools/machine/target.ts';
 import { load, moduleWith, stressOn } from './runs.ts';
 
 const OF_BYTES = `export default () => {
@@ -12,6 +15,7 @@ const OF_BYTES = `export default () => {
     apply(bytes) {
       const command = Buffer.from(bytes).toString();
       if (command === 'throw') throw new Error('no');
+      if (command === 'refuse') throw Object.assign(new Error('no'), { code: 'SOLD_OUT' });
       if (command === 'no bytes') return 'text';
       if (command === 'worded') return Buffer.from('!' + process.pid);
       if (command === 'slow') for (let at = 0; at < 100_000; at++) count = (count * 31 + at) % 1009;
@@ -44,7 +48,10 @@ test('stress on a byte-level state machine', async (context) => {
     assert.match(await stress(counted), /^invalid: .*the invariant "few" returns false/);
   });
   await context.test('has the verdict unknown if the machine refuses every call', async () => {
-    assert.match(await only('throw', 'no bytes'), /^unknown: .*refused every call/);
+    assert.match(await only('refuse'), /^unknown: .*refused every call/);
+  });
+  await context.test('finds a command that throws', async () => {
+    assert.match(await only('a', 'throw', 'no bytes'), /^invalid: .* \d+ commands threw an error; fix this call: apply/);
   });
   await context.test('finds a reply that differs in a replay', async () => {
     assert.match(
@@ -54,6 +61,30 @@ test('stress on a byte-level state machine', async (context) => {
   });
   await context.test('finds a state that differs in a replay', async () => {
     assert.match(await only('keep pid'), /^invalid: .*a worker has another state than a replay/);
+  });
+});
+
+test('a typed machine whose command and timer throw', async (context) => {
+  const path = moduleWith(`import { defineMachine, Refusal } from 'scriptorium/machine';
+    export default defineMachine({ name: 'bugs', state: () => ({}), commands: (command) => ({
+      no: command(() => { throw new Refusal('NO'); }),
+      bug: command((state) => state.missing.cents),
+      later: command((state, _, context) => { context.after(0, 'bug'); }) }) });`);
+  const stress = await stressOn(context, path);
+  const machine = await load(path, 'export const commands = {};');
+  await context.test('fails bench, which does not take a refusal for an error', async () => {
+    await using service = await Client.connect({ workers: stress.workers });
+    const { errors, target } = machineSubject(machine, { service } as never, '', () => {});
+    const countTimers = await watchTimers(service, errors);
+    for (const _ of machine.commands) await target().caller()();
+    await countTimers();
+    assert.equal(target().counts.refused, 1);
+    const { health, note } = verdictOf({ steps: [], readBack: null, machine: { errors } } as never);
+    assert.equal(health, 'bad');
+    assert.match(note, /^1 command and \d+ timer runs? threw an error; fix the command bug: .*cents/);
+  });
+  await context.test('is invalid in stress', async () => {
+    assert.match(await stress(machine), /^invalid: .* \d+ commands and \d+ timer runs? threw an error; .*cents/);
   });
 });
 
@@ -78,10 +109,11 @@ test('the replay checker finds a call that is lost, or applied more often than a
 });
 
 test('costs are measured for each command separately, and refused calls have no cost', async () => {
-  const calls = `export const commands = { slow: () => 'slow', quick: ['a'], never: ['throw'], out: [] };`;
+  const calls = `export const commands = { slow: () => 'slow', quick: ['a'], never: ['refuse'], bug: ['throw'], out: [] };`;
   const commands = await measureCommands(await load(moduleWith(OF_BYTES), calls));
-  assert.equal(commands.map(({ name }) => name).join(), '(empty),slow,quick,never');
-  const [, slow, quick, never] = commands;
+  assert.equal(commands.map(({ name }) => name).join(), '(empty),slow,quick,never,bug');
+  const [, slow, quick, never, bug] = commands;
+  assert.deepEqual([bug!.threw, bug!.refused, never!.threw], [bug!.calls, 0, 0]);
   assert.ok(slow!.applyMicros! > quick!.applyMicros!);
   assert.deepEqual([quick!.refused, never!.refused, never!.applyMicros], [0, never!.calls, null]);
   assert.match(refusalsOf({ commands, refusedShare: 1 / 3 }).join(), /Most calls of never \(it .+\) were refused/);
@@ -98,7 +130,7 @@ test('a typed machine in CommonJS that emits large events', async (context) => {
   );
   await context.test('has a row in the table of costs for each command', async () => {
     const { rows } = costTable({ commands: await measureCommands(machine), refusedShare: 0.5 });
-    assert.match(rows.join(';'), /^\(empty\),[\d.]+,0\.0,0\s%;yes,[\d.]+,[\d.]+,0\s%;no,,,100\s%$/);
+    assert.match(rows.join(';'), /^\(empty\),[\d.]+,0\.0,0\s%,;yes,[\d.]+,[\d.]+,0\s%,;no,,,100\s%,$/);
   });
   await context.test('has its invariants checked', async () => {
     await using copy = machine.copy();

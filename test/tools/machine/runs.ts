@@ -30,7 +30,7 @@ export async function stressOn(context: TestContext, path: string) {
   });
   context.after(() => cluster.end());
   const contacts = { ...ANYBODY, scribes: [], workers: [(await cluster.leader()).address] };
-  return async (machine: UserMachine): Promise<string> => {
+  const stress = async (machine: UserMachine): Promise<string> => {
     const { verdict, report } = await runStress(await joinCluster(cluster.clusterFile, contacts, undefined, machine), {
       seconds: 0,
       seed: 1,
@@ -39,4 +39,5 @@ export async function stressOn(context: TestContext, path: string) {
     });
     return `${verdict}: ${report}`;
   };
+  return Object.assign(stress, { workers: contacts.workers });
 }

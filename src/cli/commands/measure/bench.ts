@@ -40,7 +40,7 @@ import type { Subject } from '../../../tools/load/subject.ts';
 import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { measureCommands } from '../../../tools/machine/costs.ts';
-import { machineSubject } from '../../../tools/machine/target.ts';
+import { machineSubject, watchTimers } from '../../../tools/machine/target.ts';
 import { parseGoal } from '../../../tools/tune/goal.ts';
 import { describeRun } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -431,14 +431,20 @@ async function measureMachine(
         parentDirectory,
         scribes: settings.scribeCount,
       });
-  const subject = machineSubject(machine, cluster, running ? 'running cluster' : settings.mode);
+  const subject = machineSubject(machine, cluster, running ? 'running cluster' : settings.mode, context.note);
   try {
     context.note('bench: what each command costs');
     const commands = await measureCommands(machine);
+    const { errors } = subject;
+    const countTimers = machine.isTyped ? await watchTimers(cluster.service, errors) : null;
     const plan = planOf({ ...settings, batch: [1], blockSize: [machine.meanBytes] });
     const run = await runPlan(subject, plan, { ...settings, ...context, workload: 'machine', others: [] });
+    await countTimers?.().catch(({ message }: Error) => {
+      context.note(`bench: the timers that threw could not be counted: ${message}`);
+      run.isComplete = false;
+    });
     const { refused, answered } = subject.target().counts;
-    return { ...run, machine: { commands, refusedShare: refused / Math.max(1, answered) } };
+    return { ...run, machine: { commands, errors, refusedShare: refused / Math.max(1, answered) } };
   } finally {
     await subject.close();
   }

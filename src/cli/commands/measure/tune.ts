@@ -157,7 +157,7 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
       context.names,
     );
     return {
-      ...(machine === null ? syntheticSubject(cluster) : machineSubject(machine, cluster, 'running cluster')),
+      ...(machine === null ? syntheticSubject(cluster) : machineSubject(machine, cluster, 'running cluster', context.note)),
       workload: workload ?? 'synthetic',
       isRunning: true,
       use,
@@ -187,7 +187,7 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
     const subject =
       machine === null
         ? appendSubject({ cluster, mode, prefix: null, verify: false })
-        : machineSubject(machine, cluster, mode);
+        : machineSubject(machine, cluster, mode, context.note);
     return { ...subject, workload: workload ?? 'append', isRunning: false, use };
   } catch (error) {
     await cluster.close();

@@ -1,11 +1,15 @@
 /**
  * The stress workload for a user's state machine (`--machine`). Callers send generated commands to the cluster, while a
  * local copy of the state machine replays the scribes' log. The replay must give the same answers as the cluster
- * (checker.ts), reach the same states as the workers, and satisfy the user's invariants.
+ * (checker.ts), reach the same states as the workers, and satisfy the user's invariants. No command and no timer may throw.
  */
 import { hash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { observe } from '../../../apps/testing/check/observe.ts';
+import { OUTCOME } from '../../../apps/typed/format/calls.ts';
+import { statsOf } from '../../../net/status/services.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { countTimers, describeErrors, isBug, type MachineErrors } from '../../machine/errors.ts';
 import { DIVERGED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { workerStatus } from '../../../net/rpc/status-queries.ts';
@@ -31,12 +35,13 @@ const POLL_MILLIS = 500;
  */
 const REPLIES_BETWEEN = 50;
 
+const statusesOf = ({ workers, access }: Servers) => Promise.all(workers.map((address) => workerStatus(address, access)));
+
 /**
  * Returns the recent digests (hashes) of the workers' states. A worker's status puts an 8-digit checksum and a space in
- * front of each digest, and this function strips both. Rejects with WrongAnswer if a worker reports that it diverged.
+ * front of each digest, and this function strips both. Throws WrongAnswer if a worker reports that it diverged.
  */
-async function digestsOf({ workers, access }: Servers) {
-  const statuses = await Promise.all(workers.map((address) => workerStatus(address, access)));
+function digestsOf(statuses: readonly (WorkerStatus | null)[]) {
   for (const { code, message } of statuses.flatMap((it) => it?.alarms ?? []))
     if (code === DIVERGED_REPLAY.code) throw new WrongAnswer(`not deterministic, says a worker: ${message}`);
   return statuses.flatMap((it) => it?.digests ?? []).map(({ index, digest }) => ({ index, digest: digest.slice(9) }));
@@ -50,7 +55,8 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
   const checker = new ReplayChecker();
   const copy = machine.copy();
   const next = machine.mix();
-  const counts = { returned: 0, refused: 0, invalid: 0, failed: 0, checks: 0, states: 0, replayed: 0 };
+  const counts = { returned: 0, refused: 0, checks: 0, states: 0, replayed: 0 };
+  const errors: MachineErrors = { commands: 0, timers: 0, example: '' };
   let isCalling = true;
   let calling = CALLERS;
   let acknowledgedIndex = 0;
@@ -74,9 +80,13 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
       return results[0];
     });
     const answer = isScriptoriumError(results[0]) && results[0].code === 'TOO_LARGE' ? null : hash('sha1', whole);
-    if (answer !== null) counts[outcome.ending] += 1;
+    const text = `${source.textOf(input)} ${outcome.text}`;
+    if (results[0] instanceof Uint8Array ? machine.isTyped && results[0][0] === OUTCOME.failed : isBug(results[0])) {
+      errors.commands += 1;
+      errors.example ||= `this call: ${text}`;
+    } else if (answer !== null) counts[outcome.ending === 'returned' ? 'returned' : 'refused'] += 1;
     acknowledgedIndex = Math.max(acknowledgedIndex, index);
-    checker.acknowledged({ ...outcome, index, command, answer, text: `${source.textOf(input)} ${outcome.text}` });
+    checker.acknowledged({ ...outcome, index, command, answer, text });
     return;
   }
 
@@ -116,9 +126,21 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
    */
   const reported = new Map<string, { index: number; digest: string }>();
 
+  async function askWorkers(): Promise<(WorkerStatus | null)[]> {
+    const statuses = await statusesOf(target);
+    for (const status of statuses) countTimers(errors, statsOf(start, 'timers'), statsOf(status, 'timers'));
+    return statuses;
+  }
+
+  function checkErrors(): void {
+    clients.check();
+    const thrown = describeErrors(errors);
+    if (thrown !== null) context.fail({ verdict: 'invalid', report: `the state machine has a bug: ${thrown}` });
+  }
+
   async function compareStates(): Promise<void> {
     await pause(POLL_MILLIS);
-    for (const it of await digestsOf(target)) reported.set(`${it.index} ${it.digest}`, it);
+    for (const it of digestsOf(await askWorkers())) reported.set(`${it.index} ${it.digest}`, it);
     for (const [key, { index, digest }] of reported) {
       if (index <= checker.index) reported.delete(key);
       const expected = checker.entries.findLast((entry) => entry.index <= index)?.digest;
@@ -142,7 +164,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
       const enough = checker.counts.replies + checker.waiting.size + REPLIES_BETWEEN;
       return clients.until('calls to be answered and replayed', () => checker.counts.replies >= enough);
     },
-    closePhase: async () => clients.check(),
+    closePhase: async () => checkErrors(),
     async finish() {
       // Keep the callers running until a worker's digest confirms all calls acknowledged so far. If a digest differs,
       // only a later command proves that the worker's state is wrong, and not merely ahead of the replay.
@@ -151,6 +173,8 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
       isCalling = false;
       await clients.until('all calls to be replayed', () => calling === 0 && checker.index >= acknowledgedIndex);
       await checkInvariants();
+      await askWorkers();
+      checkErrors();
       if (counts.returned === 0)
         throw new Error('the state machine refused every call; supply valid inputs with --calls');
     },
@@ -158,13 +182,14 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
       const isLast = ({ digest }: { digest: string }): boolean =>
         checker.entries.some((entry) => entry.index >= acknowledgedIndex && entry.digest === digest);
       if (counts.states > 0)
-        await until('the state of the replay', async () => (await digestsOf(servers)).find(isLast));
-      clients.check();
+        await until('the state of the replay', async () => digestsOf(await statusesOf(servers)).find(isLast));
+      checkErrors();
     },
     stats: () => ({
       'machine: calls that took effect': counts.returned,
-      'machine: refused': counts.refused + counts.invalid,
-      'machine: threw an error': counts.failed,
+      'machine: refused': counts.refused,
+      'machine: threw an error': errors.commands,
+      'machine: timer runs that threw': errors.timers,
       'machine: replies equal in the replay': checker.counts.replies,
       'machine: compacted before their replay': checker.counts.skipped,
       'machine: states equal in the replay': counts.states,
