@@ -19,6 +19,18 @@ import type { Reading } from '../load/utilization.ts';
 /** Maps the address of a host to the name that reports show for it. */
 export type HostNames = Readonly<Record<string, string>>;
 
+/** Returns the name of this host in reports, and a function that names the host of a server. */
+export function hostNaming(names: HostNames): { readonly here: string; hostAt(server: string): string } {
+  const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+  const here = own.flatMap((address) => names[address] ?? [])[0] ?? hostname();
+  // Name each host by its address, because hosts made from one machine image may all report the same host name.
+  const hostAt = (server: string): string => {
+    const { host } = splitAddress(server);
+    return names[host] ?? (isLoopback(host) || own.includes(host) ? here : host);
+  };
+  return { here, hostAt };
+}
+
 export type Observer = Required<Pick<MeasuredSystem, 'hardware' | 'readings' | 'followers' | 'events'>> & {
   close(): void;
 };
@@ -38,13 +50,7 @@ export async function observe(
   const { configuration } = leader.status;
   const addresses = configuration.scribes.map(({ address }) => address);
   const found = scribesAmong(await askEach(addresses, contacts));
-  const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
-  const here = own.flatMap((address) => names[address] ?? [])[0] ?? hostname();
-  // Name each host by its address, because hosts made from one machine image may all report the same host name.
-  const hostAt = (server: string): string => {
-    const { host } = splitAddress(server);
-    return names[host] ?? (isLoopback(host) || own.includes(host) ? here : host);
-  };
+  const { here, hostAt } = hostNaming(names);
   const peers = new Peers(contacts);
   const tried = new Set<string>();
 

@@ -10,7 +10,9 @@ export interface Finished {
 }
 
 export async function runCommand(program: string, ...args: readonly string[]): Promise<Finished> {
-  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'], env: environment() });
+  // A closing terminal sends SIGHUP to the whole process group. If this process outlives that, its commands must too.
+  const detached = process.listenerCount('SIGHUP') > 0;
+  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'], env: environment(), detached });
   const printed = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const)
     child[name].setEncoding('utf8').on('data', (text: string) => {

@@ -157,8 +157,9 @@ export class Recorder {
     this.#errors[code] = (this.#errors[code] ?? 0) + 1;
   }
 
-  finish(): Recorded {
-    const seconds = (this.#endMillis - this.#startMillis) / 1000;
+  /** Returns the results. Before `end`, pass the current time to get the results so far. */
+  finish(endMillis = this.#endMillis): Recorded {
+    const seconds = (endMillis - this.#startMillis) / 1000;
     return {
       seconds,
       acknowledged: this.#acknowledged,
@@ -167,7 +168,7 @@ export class Recorder {
       serviceMicros: this.#service.summary(),
       histogram: this.#latencies.encoded(),
       openAtEnd: this.#openAtEnd,
-      longestGapMicros: Math.round(Math.max(this.#longestGapMillis, this.#endMillis - this.#lastMillis) * 1000),
+      longestGapMicros: Math.round(Math.max(this.#longestGapMillis, endMillis - this.#lastMillis) * 1000),
       errors: { ...this.#errors }, // a copy, so that calls that fail later, when their client closes, do not count
       perSecond: this.#perSecond,
     };

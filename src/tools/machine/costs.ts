@@ -80,7 +80,13 @@ export const costTable = ({ commands, refusedShare }: MachineCosts): Table => ({
   head: ['command', 'µs', 'beyond empty', 'refused', 'threw'],
   rows: commands.map(({ name, calls, refused, threw, applyMicros: micros }) => {
     const beyond = (base: number): string => (micros === null ? '' : (micros - base).toFixed(1));
-    return [name, beyond(0), beyond(commands[0]?.applyMicros ?? 0), formatShare(refused / calls), threw > 0 ? formatShare(threw / calls) : ''];
+    return [
+      name,
+      beyond(0),
+      beyond(commands[0]?.applyMicros ?? 0),
+      formatShare(refused / calls),
+      threw > 0 ? formatShare(threw / calls) : '',
+    ];
   }),
 });
 

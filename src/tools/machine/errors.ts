@@ -31,7 +31,11 @@ export const isBug = (error: unknown): error is Error =>
   isScriptoriumError(error) && error.code === 'COMMAND_FAILED' && !isDeliberate(error.cause);
 
 /** Counts the timers that have thrown since `before`. A running cluster may have had failures before the run. */
-export function countTimers(errors: MachineErrors, before: TimerFailures | undefined, now: TimerFailures | undefined): void {
+export function countTimers(
+  errors: MachineErrors,
+  before: TimerFailures | undefined,
+  now: TimerFailures | undefined,
+): void {
   const failed = (now?.failed ?? 0) - (before?.failed ?? 0);
   if (failed <= errors.timers) return;
   errors.timers = failed;

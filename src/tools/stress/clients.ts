@@ -20,6 +20,9 @@ export interface Call {
   readonly startMillis: number;
   readonly endMillis: number;
   readonly outcome: CallOutcome;
+  /** The number of records in a call of the record load, and their total size. Absent in all other calls. */
+  readonly records?: number;
+  readonly bytes?: number;
 }
 
 /** How a call ended. */

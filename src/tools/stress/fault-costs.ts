@@ -1,143 +1,77 @@
 /**
- * Explains the results of a stress run for its report page: how long each kind of fault kept clients waiting, what
- * they waited for, and what an operator can do about it.
+ * Explains what a fault of a stress run has cost. The same fault may hit the leader or an idle server, so its name says
+ * little. The explanation uses only what was observed within the gap in writes: restarts, changes of the leader, and the
+ * end of the fault. A setting is advised only if it accounts for much of that gap.
  */
-
-import { median } from '../../base/statistics.ts';
-import { BUSY } from '../bench/limit.ts';
-import type { FaultName } from './faults.ts';
-import { RECOVERY, type SlowShare } from './slowest-calls.ts';
-import type { FaultRecord } from './timeline.ts';
+import { formatBytes, formatCounted, formatMicros } from '../../base/format.ts';
+import { type FaultRecord, OUTAGE_MILLIS, type Recovery } from './timeline.ts';
 
 interface Explanation {
-  readonly waitsFor: string;
-  readonly remedy: string;
+  /** A few words. `evidence` has the observations behind them. */
+  readonly cause: string;
+  readonly evidence: string;
+  readonly remedy?: string;
 }
 
-export interface FaultCost extends Explanation {
-  /** The occurrence of this fault that caused the longest time without an acknowledged write. */
-  readonly worst: FaultRecord;
-  readonly times: number;
-  readonly medianGapMillis: number;
+/** The times of the servers' events are known only this exactly. */
+const SLACK_SECONDS = 0.3;
+/** With less log than this, a restart is mostly the start of the process. */
+const LONG_LOG_BYTES = 64 * 2 ** 20;
+/** Noticing a silent leader and electing another takes between these multiples of the election timeout. */
+const SILENCE = { least: 0.8, most: 4 };
+
+export const formatSeconds = (seconds: number): string => `${seconds.toFixed(2)} s`;
+
+export function explain({ name, longestGapMillis, gapEndSeconds, endSeconds, observed }: FaultRecord): Explanation {
+  const { hasNewTerm, leaders, workerStarts, scribeStarts, logBytes, snapshotBytes, electionTimeoutMillis } = observed;
+  if (longestGapMillis <= OUTAGE_MILLIS)
+    return { cause: 'No outage', evidence: hasNewTerm ? 'writes went on through an election' : 'the leader stayed' };
+  const from = gapEndSeconds - longestGapMillis / 1000;
+  const isInGap = (at: number | null): boolean =>
+    at !== null && at > from - SLACK_SECONDS && at < gapEndSeconds + SLACK_SECONDS;
+  const workers = workerStarts.filter(isInGap).length;
+  const scribes = scribeStarts.filter(isInGap).length;
+  if (workers > 0 && workers === workerStarts.length) {
+    const snapshot = snapshotBytes > 0 ? ` after a snapshot of ${formatBytes(snapshotBytes)}` : '';
+    return {
+      cause: 'The restart of all workers',
+      evidence: `the log held ${formatBytes(logBytes)}${snapshot}`,
+      ...(logBytes > Math.max(LONG_LOG_BYTES, snapshotBytes) && { remedy: 'a smaller --snapshot-log-mib' }),
+    };
+  }
+  if (2 * scribes > scribeStarts.length)
+    return { cause: 'No quorum', evidence: `${scribes} of ${scribeStarts.length} scribes had to start again` };
+  const leader = leaders.findLast(({ seconds }) => isInGap(seconds));
+  if (leader !== undefined) {
+    const electedSeconds = Math.min(gapEndSeconds, Math.max(from, leader.seconds)) - from;
+    const restSeconds = longestGapMillis / 1000 - electedSeconds;
+    const evidence = `${formatSeconds(electedSeconds)} until the new term (${leader.text}), and ${formatSeconds(restSeconds)} more until a write`;
+    if (restSeconds > electedSeconds) return { cause: 'Resuming after an election', evidence };
+    // The end of a process closes its links at once, so no timeout was waited for if a worker has restarted.
+    const timeouts = (1000 * electedSeconds) / electionTimeoutMillis;
+    const wasSilent = workerStarts.every((at) => at === null) && timeouts >= SILENCE.least && timeouts <= SILENCE.most;
+    const remedy = `an --election-timeout-millis below ${electionTimeoutMillis}`;
+    return { cause: 'An election', evidence, ...(wasSilent && { remedy }) };
+  }
+  const election = hasNewTerm ? 'no server remembers an election in the gap' : 'the leader stayed';
+  if (name !== 'outage' && from < endSeconds - SLACK_SECONDS && gapEndSeconds >= endSeconds)
+    return {
+      cause: 'The fault itself',
+      evidence: `writes resumed ${formatSeconds(gapEndSeconds - endSeconds)} after its end; ${election}`,
+    };
+  return { cause: 'A stall of unknown cause', evidence: election };
 }
 
-const SILENCE: Explanation = {
-  waitsFor: 'the silence of the leader to be noticed, and an election',
-  remedy: 'a shorter --election-timeout-millis on all servers, and a shorter responseTimeoutMillis in clients',
-};
-const START: Explanation = {
-  waitsFor: 'the servers to start, and to read the log since the last snapshot',
-  remedy: 'a smaller --snapshot-log-mib on the workers if the log is long, and otherwise no setting',
-};
-const ELECTION: Explanation = { waitsFor: 'an election, if the fault hit the leader', remedy: 'no setting' };
-const NOTHING: Explanation = { waitsFor: 'processors and disks that are busier than usual', remedy: 'no setting' };
-const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', remedy: 'no setting, only better disks' };
-const BETWEEN: Explanation = {
-  waitsFor: 'something that this run does not measure',
-  remedy: 'running scriptorium bench, which says what limits a cluster without faults',
-};
-const PROCESSORS: Explanation = {
-  waitsFor: 'a processor on the busiest host of the servers',
-  remedy: 'no setting, only more processors, or a machine for each server',
-};
-const CATCHING_UP: Explanation = {
-  waitsFor: 'servers that start and catch up, and for an election if the leader was among them',
-  remedy: START.remedy,
-};
-const UNKNOWN: Explanation = {
-  waitsFor: 'the end of an outage that this run did not cause',
-  remedy: 'finding its cause: scriptorium check and the dashboard say what the servers saw',
-};
+export const formatRecovery = (recovery: Recovery | undefined): string =>
+  recovery === undefined ? '' : `${recovery.isBack ? '' : '> '}${formatSeconds(recovery.seconds)}`;
 
-/**
- * For each fault: what it is (`is`, for the legend of the report page), what clients wait for while it lasts, and what
- * would shorten that wait.
- */
-const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = {
-  kill: { is: 'a server is killed', ...ELECTION },
-  'kill-all': { is: 'all workers, all scribes or both are killed', ...START },
-  pause: { is: 'a server stands still', ...SILENCE },
-  restart: { is: 'the nodes restart in turn', waitsFor: 'the lead to be handed over', remedy: 'no setting' },
-  'blocked-loop': {
-    is: "the leader's application blocks its event loop",
-    waitsFor: 'the application, if the calls pass through it',
-    remedy: 'shorter work on its event loop',
-  },
-  'replace-host': { is: 'a host is replaced by one with a new address', ...CATCHING_UP },
-  scale: { is: 'hosts are added or taken away', ...CATCHING_UP },
-  'exchange-addresses': { is: 'nodes come back at the addresses of other nodes', ...START },
-  'stale-list': { is: 'a node is cut off while another node does not list it', ...SILENCE },
-  partition: { is: 'a server is cut off', ...SILENCE },
-  'one-way': { is: 'a link works in one direction only', ...SILENCE },
-  'slow-link': {
-    is: 'links are delayed',
-    waitsFor: 'the links to the scribes',
-    remedy: 'no setting, only faster links',
-  },
-  clock: { is: 'a clock jumps', ...NOTHING },
-  'clock-step': { is: 'all clocks step forward', ...NOTHING },
-  snapshot: { is: 'the state is stored and the log shortened', ...ELECTION },
-  'upgrade-code': {
-    is: 'the state machine gets new code',
-    waitsFor: 'the new code to take over the state',
-    remedy: 'a smaller state',
-  },
-  deploy: {
-    is: 'the workers restart in turn with new code',
-    waitsFor: 'leaders to change, and the new code to take over the state',
-    remedy: 'a smaller state',
-  },
-  'lossy-deploy': { is: 'the new code has a wrong snapshot', ...START },
-  'snapshot-rot': { is: 'a bit changes in a snapshot', ...START },
-  'sick-scribe': { is: 'a scribe stands still during a snapshot', ...START },
-  members: { is: 'the set of scribes changes', ...NOTHING },
-  wipe: { is: 'a scribe loses its disk', ...NOTHING },
-  'bit-flip': { is: 'a bit changes on a disk', ...NOTHING },
-  'archive-loss': { is: 'the archive store loses objects', ...NOTHING },
-  'archive-rot': { is: 'bits change in the archive store', ...NOTHING },
-  'archive-cut': { is: 'objects in the archive store are cut short', ...NOTHING },
-  'archive-away': { is: 'the archive store does not work', ...NOTHING },
-  copy: {
-    is: 'a copy of the cluster uses the same archive store',
-    waitsFor: 'the scribes, which this run stops while it copies their disks',
-    remedy: 'no setting',
-  },
-  'slow-disk': { is: 'syncs take long', ...DISKS },
-  'frozen-disk': { is: 'syncs hang', ...DISKS },
-  'full-disk': {
-    is: 'disks have no room',
-    waitsFor: 'a majority of scribes to have room again',
-    remedy: 'an alert on the free space of the disks',
-  },
-  'lying-disk': { is: 'a disk loses what it had synced', ...NOTHING },
-  'torn-tail': { is: 'the last write is cut short', ...NOTHING },
-  'power-loss': { is: 'disks lose what was not synced', ...START },
-} satisfies Record<FaultName, unknown>;
-
-/**
- * Returns a legend entry such as `upgrade-code: the state machine gets new code`. A name that is not in FAULTS stands
- * for an outage that the run observed but did not cause.
- */
-export const meaningOf = (fault: string): string => `${fault}: ${FAULTS[fault]?.is ?? 'no write is acknowledged'}`;
-
-const explanationOf = (fault: string): Explanation => FAULTS[fault] ?? UNKNOWN;
-
-/**
- * Explains what a group of slow calls waited for. Some explanations name no specific cause, such as the one for calls
- * between faults. If the explanation is one of those and the processors were busy, blames the processors instead.
- */
-export function explainSlowCalls({ fault, busyShare }: SlowShare): Explanation {
-  const own = fault === null ? BETWEEN : fault === RECOVERY ? CATCHING_UP : explanationOf(fault);
-  const isVague = [BETWEEN, CATCHING_UP, NOTHING].some(({ waitsFor }) => waitsFor === own.waitsFor);
-  return busyShare > BUSY && isVague ? PROCESSORS : own;
+/** Returns the figures of a fault on one line. */
+export function describeCost({ longestGapMillis, latencyMicros, rateBack, copiesBack }: FaultRecord): string {
+  const p99 = `p99 ${formatMicros(latencyMicros.p99)} of ${formatCounted(latencyMicros.count, 'call')}`;
+  const back = rateBack ? `; back: rate ${formatRecovery(rateBack)}, copies ${formatRecovery(copiesBack)}` : '';
+  return `gap ${formatSeconds(longestGapMillis / 1000)}; ${p99}${back}`;
 }
 
-/** Returns the cost of each kind of fault, sorted by the longest time without an acknowledged write, worst first. */
-export function costsOf(faults: readonly FaultRecord[]): FaultCost[] {
-  const sorted = faults.toSorted((left, right) => right.longestGapMillis - left.longestGapMillis);
-  return [...new Set(sorted.map(({ name }) => name))].map((name) => {
-    const all = sorted.filter((fault) => fault.name === name);
-    const medianGapMillis = median(all.map(({ longestGapMillis }) => longestGapMillis)) ?? 0;
-    return { worst: all[0]!, times: all.length, medianGapMillis, ...explanationOf(name) };
-  });
-}
+/** Returns the faults in the order of their gaps in writes, the longest first. */
+export const worstFirst = (faults: readonly FaultRecord[]): FaultRecord[] =>
+  faults.toSorted((left, right) => right.longestGapMillis - left.longestGapMillis);

@@ -15,7 +15,7 @@ import type { FaultyStore, StoreFault } from './archive/faulty-store.ts';
 import type { Clocks } from './clocks.ts';
 import { flipBit, flipBitsInDataBlobs, flipMarked, restartOrReplace } from './damage.ts';
 import { Operator } from './host-faults.ts';
-import { Random } from './random.ts';
+import type { Random } from './random.ts';
 import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
 /** What a cluster depends on in addition to its servers and their disks. */
@@ -344,16 +344,6 @@ export function whyUnsupported(name: FaultName, isEmbedded: boolean, machine?: U
 
 export const faultsFor = (isEmbedded: boolean, machine?: UserMachine | null): FaultName[] =>
   FAULT_NAMES.filter((name) => whyUnsupported(name, isEmbedded, machine) === null);
-
-/** Returns a function that yields the faults in random order. Every fault comes once before any is repeated. */
-export function orderOf(seed: number, faults: readonly FaultName[]): () => FaultName {
-  const random = new Random(seed);
-  let left: FaultName[] = [];
-  return () => {
-    if (left.length === 0) left = [...faults];
-    return left.splice(random.integer(0, left.length), 1)[0]!;
-  };
-}
 
 /** Returns an unused id for a new scribe: s1, s2 and so on. The initial scribes are a, b and c. */
 const nextName = (cluster: Cluster): string => `s${cluster.nonVoters + 1}`;

@@ -1,11 +1,18 @@
 /**
  * Writes the histories of a stress run to files while the run goes on: `history.jsonl`, and two files in Jepsen's
  * format (EDN), which other checkers can read. docs/reference/report-formats.md describes all three.
+ *
+ * A run stops at the first phase that fails its check, so the newest output matters most. To bound the use of the disk, a
+ * large file moves to `NAME.1`, and replaces the previous file of that name.
  */
-import { closeSync, openSync, writeSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs';
+import { copyFile, readdir, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BankOperation } from './bank.ts';
 import { type Operation, REFUSED } from './linearizability/history.ts';
+
+const HISTORY_BYTES = 64 * 2 ** 20;
+const SERVER_LOG_BYTES = 8 * 2 ** 20;
 
 const TYPE = { unknown: 'info', 'not-executed': 'fail' } as const;
 
@@ -111,14 +118,26 @@ class JepsenFile {
 }
 
 export class HistoryFiles {
+  readonly #directory: string;
   readonly #lines: number;
   readonly #registers: JepsenFile;
   readonly #lists: JepsenFile;
 
   constructor(directory: string) {
+    this.#directory = directory;
     this.#lines = openSync(join(directory, 'history.jsonl'), 'w');
     this.#registers = new JepsenFile(join(directory, 'registers.edn'), registerEntry);
     this.#lists = new JepsenFile(join(directory, 'lists.edn'), listEntry);
+  }
+
+  /** Returns the files for the next phase: these files, or new ones if these are large. No key spans two phases. */
+  rotated(): HistoryFiles {
+    if (fstatSync(this.#lines).size < HISTORY_BYTES) return this;
+    for (const name of ['history.jsonl', 'registers.edn', 'lists.edn'])
+      renameSync(join(this.#directory, name), join(this.#directory, `${name}.1`));
+    const next = new HistoryFiles(this.#directory);
+    this.close();
+    return next;
   }
 
   write(phase: number, operations: readonly Operation[], bank: readonly BankOperation[]): void {
@@ -136,6 +155,16 @@ export class HistoryFiles {
     closeSync(this.#lines);
     this.#registers.close();
     this.#lists.close();
+  }
+}
+
+/** Rotates the large files in the folder `logs`, if the run has one. They are copied, because servers keep them open. */
+export async function trimServerLogs(directory: string): Promise<void> {
+  for (const name of await readdir(join(directory, 'logs')).catch(() => [])) {
+    const path = join(directory, 'logs', name);
+    if (!name.endsWith('.log') || (await stat(path)).size < SERVER_LOG_BYTES) continue;
+    await copyFile(path, `${path}.1`);
+    await truncate(path);
   }
 }
 

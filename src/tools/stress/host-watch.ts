@@ -1,12 +1,20 @@
 /**
- * Samples the servers' memory and their hosts' processor load for the report of a stress run. The servers are asked for
- * these values, because this process may run on another machine.
+ * Observes the servers of a stress run for its report: their hosts and disks, the noise on those hosts, their memory, and
+ * what they went through in each fault. The servers are asked for all this, because they may run on other machines.
  */
+import { formatCounted } from '../../base/format.ts';
 import { workerAt } from '../../net/address.ts';
 import { type Peer, Peers } from '../../net/rpc/peers.ts';
-import { askUsage, type Usage } from '../../net/rpc/probes.ts';
-import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
-import type { Servers } from './target.ts';
+import { askUsage } from '../../net/rpc/probes.ts';
+import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
+import { answered, type ClusterStatus, ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
+import { overviewOf } from '../../ops/operator/monitor/overview.ts';
+import { hostNaming } from '../bench/host-observer.ts';
+import { NoiseWatch } from '../load/noise.ts';
+import { ownReading } from '../load/subject.ts';
+import type { Reading } from '../load/utilization.ts';
+import type { Target } from './target.ts';
+import type { Observed } from './timeline.ts';
 
 /**
  * The resident memory of this process, of the largest worker and of the largest scribe, `seconds` after the run began.
@@ -16,64 +24,158 @@ type MemorySample = Readonly<
   Record<'seconds' | 'ownBytes', number> & Record<'workerBytes' | 'scribeBytes', number | null>
 >;
 
-export class HostWatch {
-  readonly found = {
-    /** For each second of the run, the processor load of the busiest host, from 0 to 1. 0 if no host answered. */
-    busyShares: [] as number[],
-    memory: [] as MemorySample[],
-    /** The shortest round trip from this process to a server. Null until a server has answered. */
-    roundTripMillis: null as number | null,
-  };
-  readonly #servers: Servers;
-  readonly #peers: Peers;
-  readonly #last = new Map<string, Usage>();
-  #scribes: readonly string[] = [];
+interface ServerEvent {
+  /** The time of the event, in seconds since the run began. */
+  readonly seconds: number;
+  readonly kind: string;
+  /** A short name of the event. `text` is its full description. */
+  readonly label: string;
+  readonly text: string;
+}
 
-  constructor(servers: Servers) {
-    this.#servers = servers;
-    this.#peers = new Peers(servers.access);
+const ANSWER_MILLIS = 2000;
+const KEPT_EVENTS = 2000;
+
+const shardsIn = (cluster: ClusterStatus): ClusterStatus[] => [
+  cluster,
+  ...(cluster.shards ?? []).map((it) => it.status),
+];
+
+const isWhole = ({ damaged, objects, dataBlobs }: ScribeStatus): boolean =>
+  damaged.length + objects.damaged.length + objects.missing.length + dataBlobs.damaged + dataBlobs.missing === 0;
+
+export class HostWatch {
+  readonly #target: Target;
+  readonly #peers: Peers;
+  readonly #naming: ReturnType<typeof hostNaming>;
+  readonly #watch = new ClusterWatch(ANSWER_MILLIS);
+  readonly #noise = new NoiseWatch(this);
+  readonly #memory: MemorySample[] = [];
+  #events: ServerEvent[] = [];
+  #drives: string[] = [];
+  #readings: readonly Reading[] = [];
+  #roundTripMillis: number | null = null;
+  #isSampling = false;
+  /** The latest status, and when it was asked for. */
+  #latest: { readonly seconds: number; readonly cluster: ClusterStatus } | null = null;
+  /** The status at the end of the previous phase. */
+  #previous: { readonly seconds: number; readonly cluster: ClusterStatus } | null = null;
+
+  constructor(target: Target) {
+    this.#target = target;
+    this.#peers = new Peers(target.access);
+    this.#naming = hostNaming(target.hostNames ?? {});
+  }
+
+  get found() {
+    return {
+      /** Each drive with its host and its scribes at the start, in words. */
+      drives: this.#drives,
+      noise: this.#noise.found,
+      memory: this.#memory,
+      /** The latest events that the servers recorded, oldest first. */
+      events: this.#events,
+      /** The shortest round trip from this process to a server. Null until a server has answered. */
+      roundTripMillis: this.#roundTripMillis,
+    };
+  }
+
+  get #scribes(): string[] {
+    return this.#latest?.cluster.scribes.map(({ address }) => address) ?? [];
+  }
+
+  /** Finds the scribes and their drives. */
+  async open(): Promise<void> {
+    await this.poll(0);
+    this.#previous = this.#latest;
+    const drives = new Map<string, number>();
+    for (const { address, host, disk } of this.#latest!.cluster.scribes.filter(answered)) {
+      const where = `${this.#naming.hostAt(address)} (${formatCounted(host.cores, 'core')})`;
+      const drive = `${where}, ${disk.fileSystem} on ${disk.device ?? 'an unnamed drive'}`;
+      drives.set(drive, (drives.get(drive) ?? 0) + 1);
+    }
+    this.#drives = [...drives].map(([drive, count]) => (count > 1 ? `${drive}, shared by ${count} scribes` : drive));
   }
 
   close(): void {
     this.#peers.close();
   }
 
-  /** Updates the list of scribes. Call it after each fault, because faults may change the membership. */
-  async findScribes(): Promise<void> {
-    const { scribes } = await new ClusterWatch().poll({ ...this.#servers, scribes: this.#scribes });
-    this.#scribes = scribes.map(({ address }) => address);
+  /** Asks all servers for their status. Resolves to true if no scribe knows of anything that it lacks or must repair. */
+  async poll(seconds: number): Promise<boolean> {
+    const { access, workers } = this.#target;
+    const cluster = await this.#watch.poll({ access, workers, scribes: this.#scribes });
+    this.#latest = { seconds, cluster };
+    return shardsIn(cluster).every(({ scribes }) => scribes.every((it) => answered(it) && isWhole(it)));
   }
 
-  /** Asks all servers for their usage, and fills `busyShares` up to now. `seconds` is the time since the run began. */
-  async sample(seconds: number): Promise<void> {
-    const { busyShares } = this.found;
-    const from = busyShares.length;
-    while (busyShares.length < Math.round(seconds)) busyShares.push(0);
-    const ask = async (peer: Peer): Promise<number> => {
+  /** Reads the counters of this process, and of each server that answers. */
+  async readings(): Promise<Reading[]> {
+    const { here, hostAt } = this.#naming;
+    const scribes = this.#scribes;
+    const ask = async (peer: Peer): Promise<Reading[]> => {
       const start = performance.now();
-      const before = this.#last.get(peer.address)?.processors;
       const usage = await askUsage(peer);
-      if (usage === null) return 0;
-      this.found.roundTripMillis = Math.min(this.found.roundTripMillis ?? Infinity, performance.now() - start);
-      this.#last.set(peer.address, usage);
-      const { busyMillis, totalMillis } = usage.processors;
-      // The processor load is computed from the difference of two samples. The counters restart from 0 at a reboot, so
-      // a sample from before a reboot is useless.
-      if (before === undefined || totalMillis <= before.totalMillis) return 0;
-      return Math.round((100 * (busyMillis - before.busyMillis)) / (totalMillis - before.totalMillis)) / 100;
+      if (usage === null) return [];
+      this.#roundTripMillis = Math.min(this.#roundTripMillis ?? Infinity, performance.now() - start);
+      const { address } = peer;
+      return [{ id: address, host: hostAt(address), roles: scribes.includes(address) ? ['scribe'] : [], usage }];
     };
-    const shares = await Promise.all(
-      this.#peers.at([...this.#servers.workers.map(workerAt), ...this.#scribes]).map(ask),
-    );
-    busyShares.fill(Math.min(1, Math.max(0, ...shares)), from, Math.round(seconds));
+    const servers = this.#peers.at([...this.#target.workers.map(workerAt), ...scribes]);
+    this.#readings = (await Promise.all(servers.map(ask))).flat();
+    return [...this.#readings, { ...ownReading(), host: here }];
   }
 
-  /** Adds a memory sample, from the latest usage that each server has reported. */
+  /** Samples the noise, unless the previous sample still waits for a server. */
+  async sample(): Promise<void> {
+    if (this.#isSampling) return;
+    this.#isSampling = true;
+    await this.#noise.sample();
+    this.#isSampling = false;
+  }
+
+  /**
+   * Keeps the events of the latest `poll`, and returns what has changed since the previous phase. Call it after each
+   * phase, because a server forgets its events when the next fault restarts it.
+   */
+  closePhase(): Observed {
+    const { seconds, cluster } = this.#latest!;
+    const previous = this.#previous!;
+    this.#previous = this.#latest;
+    const events = overviewOf(cluster)
+      .events.map(({ ageMillis, kind, label, text }) => ({ seconds: seconds - ageMillis / 1000, kind, label, text }))
+      .filter((it) => it.seconds > previous.seconds && it.kind !== 'outage') // the clients measure outages themselves
+      .reverse();
+    this.#events = [...this.#events, ...events].slice(-KEPT_EVENTS);
+    const startsOf = (servers: readonly (ScribeStatus | WorkerStatus)[]): (number | null)[] =>
+      servers
+        .map(({ history }) => seconds - history.runsMillis / 1000)
+        .map((at) => (at > previous.seconds ? at : null));
+    const before = shardsIn(previous.cluster);
+    // A server that has restarted reports the old leader as news. Only a new term proves a change.
+    const hasNewTerm = shardsIn(cluster).some(({ term }, at) => term > (before[at]?.term ?? term));
+    const scribes = shardsIn(cluster).flatMap((shard) => shard.scribes.filter(answered));
+    const largest = (of: (scribe: ScribeStatus) => number): number => Math.max(0, ...scribes.map(of));
+    return {
+      hasNewTerm,
+      leaders: events
+        .filter(({ kind }) => hasNewTerm && kind === 'leader')
+        .map(({ seconds, text }) => ({ seconds, text })),
+      workerStarts: startsOf(cluster.workers),
+      scribeStarts: startsOf(cluster.scribes.filter(answered)),
+      electionTimeoutMillis: largest((it) => it.electionTimeoutMillis),
+      logBytes: largest((it) => it.logBytesSinceSnapshot),
+      snapshotBytes: largest((it) => it.snapshot?.bytes ?? 0),
+    };
+  }
+
+  /** Adds a memory sample, from the latest readings. */
   noteMemory(seconds: number): void {
-    const largest = (all: readonly string[]) =>
-      Math.max(0, ...all.map((it) => this.#last.get(it)?.residentBytes ?? 0)) || null;
-    const workerBytes = largest(this.#servers.workers.map(workerAt));
-    const scribeBytes = largest(this.#scribes);
-    this.found.memory.push({ seconds, ownBytes: process.memoryUsage.rss(), workerBytes, scribeBytes });
+    const largest = (isScribe: boolean): number | null => {
+      const servers = this.#readings.filter(({ roles }) => roles.includes('scribe') === isScribe);
+      return Math.max(0, ...servers.map(({ usage }) => usage.residentBytes ?? 0)) || null;
+    };
+    const ownBytes = process.memoryUsage.rss();
+    this.#memory.push({ seconds, ownBytes, workerBytes: largest(false), scribeBytes: largest(true) });
   }
 }

@@ -16,14 +16,14 @@ import type { UserMachine } from '../machine/calls.ts';
 import { FaultyStore } from './archive/faulty-store.ts';
 import { checkRestore } from './archive/restore.ts';
 import { Clocks } from './clocks.ts';
-import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, untilCaughtUp } from './faults.ts';
+import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, untilCaughtUp } from './faults.ts';
 import { checkVoters } from './host-faults.ts';
 import { Random } from './random.ts';
 import { writeBase, writeMachine, writeRelease, writeTypedBase } from './releases.ts';
 import type { Target } from './target.ts';
 
 export interface OwnClusterOptions {
-  /** Seeds the order of the faults and their random choices. */
+  /** Seeds the random choices of the faults. */
   readonly seed: number;
   readonly faults: readonly FaultName[];
   /** If true, the workers run named logs instead of the key-value store. */
@@ -137,7 +137,6 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   });
   const { tls } = cluster;
   const { security, release } = await openSecurity(tls);
-  const next = orderOf(options.seed, options.faults);
   let answered = 0;
   return {
     clusterFlags: ['--cluster', cluster.clusterFile],
@@ -154,18 +153,16 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     tls,
     shards: cluster.shards,
     prefix: '',
-    minFaults: options.faults.length,
-    phase(timeline, served) {
-      const name = next();
-      const random = new Random(options.seed + timeline.faults.length + 1);
-      // A fault that aims at a leader, a snapshot or an archive takes those of one shard.
-      if (cluster.shards.length > 1) cluster.shard = random.pick(cluster.shards);
-      const aim = cluster.shard === 0 ? '' : ` (aimed at shard ${labelOf(cluster.shard)})`;
-      return timeline.during(
-        name,
-        async () => (await FAULTS[name](cluster, random, { clocks, store })) + aim,
-        () => untilCaughtUp(cluster).then(served),
-      );
+    faults: {
+      names: options.faults,
+      async inject(name, earlier) {
+        const random = new Random(options.seed + earlier.length + 1);
+        // A fault that aims at a leader, a snapshot or an archive takes those of one shard.
+        if (cluster.shards.length > 1) cluster.shard = random.pick(cluster.shards);
+        const aim = cluster.shard === 0 ? '' : ` (aimed at shard ${labelOf(cluster.shard)})`;
+        return (await FAULTS[name](cluster, random, { clocks, store })) + aim;
+      },
+      caughtUp: () => untilCaughtUp(cluster),
     },
     ...(hasArchive && {
       restore: (check) =>

@@ -5,20 +5,24 @@
  * injects none, that list holds the longest gap of each phase, as a fault named `outage`.
  */
 
-import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
+import { join } from 'node:path';
+import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
+import { replaceFile } from '../../ops/operator/files/directories.ts';
 import { type Chart, type ChartEvent, formatClock } from '../../ops/web/browser/data.ts';
-import { pageOf, phraseTile, type Table, type Tile, timeAxis } from '../../ops/web/report-page.ts';
-import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
+import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
+import { explain, formatRecovery, formatSeconds, worstFirst } from './fault-costs.ts';
+import { conditionsOf, headlineOf } from './headline.ts';
 import type { StressResult } from './run.ts';
-import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';
 
-const span = (millis: number): string => formatMicros(millis * 1000);
 const mebibytes = (bytes: number | null): number | null => (bytes === null ? null : Math.round(bytes / 2 ** 20));
 
 /** The time span of one latency chart. It is short enough to leave room for the name of each fault. */
 const PART_SECONDS = 120;
 const MAX_PARTS = 6;
+const STRESS_SCHEMA = 1;
+/** The most rows of a table that grows with the run. */
+const MAX_ROWS = 300;
 
 const faultEventsOf = ({ faults }: StressResult): ChartEvent[] =>
   faults.flatMap(({ name, startSeconds: from, endSeconds: to }) =>
@@ -51,16 +55,14 @@ function partsOf({ recorded: { perSecond } }: StressResult): number[] {
 }
 
 function latencyChart(result: StressResult, from: number): Chart {
-  const { recorded, faults } = result;
+  const { recorded } = result;
   const seconds = recorded.perSecond.slice(from, from + PART_SECONDS);
   const to = from + seconds.length;
   // A second without any answer has no latency.
   const micros = (pick: 'p50Micros' | 'p99Micros' | 'maxMicros') => seconds.map((second) => second[pick] || null);
-  const names = faults.filter((it) => it.endSeconds > from && it.startSeconds < to).map(({ name }) => name);
-  const meanings = [...new Set(names.map(meaningOf))].sort().join('; ');
   return {
     title: `Latency and faults, ${formatClock(from)} to ${formatClock(to)}`,
-    note: `From the call until its answer. Named shades are faults; in red ones no write was acknowledged for over 250 ms. Dashed lines are what else the servers saw; the table “What happened when” has the details. ${meanings}`,
+    note: 'From the call until its answer. Named shades are faults; in red ones no write was acknowledged for over 250 ms. Dashed lines are what else the servers saw; the table “What happened when” has the details.',
     unit: 'µs',
     isLogarithmic: true,
     isWide: true,
@@ -72,88 +74,6 @@ function latencyChart(result: StressResult, from: number): Chart {
       { name: 'longest', values: micros('maxMicros') },
     ],
   };
-}
-
-// The tiles at the top of the page.
-
-const VERDICTS = {
-  valid: {
-    sign: '✓',
-    name: 'Valid',
-    note: 'nothing acknowledged was lost, no call took effect twice, and every answer was current',
-    health: 'good',
-  },
-  invalid: { sign: '✗', name: 'Invalid', note: 'a promise was broken', health: 'bad' },
-  unknown: { sign: '?', name: 'Unknown', note: 'the run could not be checked', health: 'warning' },
-} as const;
-
-const verdictInWords = (verdict: StressResult['verdict']): string =>
-  `${VERDICTS[verdict].name}: ${VERDICTS[verdict].note}.`;
-
-const whenOf = ({ fault }: SlowShare): string =>
-  fault === null ? 'between faults' : fault === RECOVERY ? 'in the recovery after a fault' : `during ${fault}`;
-
-function limitTiles(result: StressResult): Tile[] {
-  const [largest] = slowestCallsOf(result);
-  if (largest === undefined) return [];
-  const when = `${formatShare(largest.share)} of the slowest calls ended ${whenOf(largest)}.`;
-  return [phraseTile('The limit: the slowest calls wait for', explainSlowCalls(largest).waitsFor, when)];
-}
-
-function worstFaultTiles({ faults, events }: StressResult): Tile[] {
-  const [cost] = costsOf(faults);
-  if (cost === undefined) return [];
-  const { name, description, startSeconds, endSeconds, longestGapMillis } = cost.worst;
-  // Allow one second of slack, because the times of server events and of the clients' last write are not exact.
-  const lost = events.filter(
-    ({ kind, seconds }) => kind === 'lost' && seconds > startSeconds - 1 && seconds < endSeconds,
-  );
-  const seen = name === 'outage' ? lost.map(({ label }) => `; ${label}`).join('') : '';
-  return [
-    {
-      label: 'Longest time without a write, in a fault',
-      value: formatMicros(longestGapMillis * 1000),
-      note: `${name} at ${formatClock(startSeconds)}: ${description}${seen}`,
-      isWide: true,
-    },
-    phraseTile('What would shorten it', cost.remedy),
-  ];
-}
-
-function tilesOf(result: StressResult): Tile[] {
-  const { recorded, calls } = result;
-  const { sign, name, note, health } = VERDICTS[result.verdict];
-  const link =
-    result.roundTripMillis === null ? '' : `; a round trip to the servers alone: ${span(result.roundTripMillis)}`;
-  const latency = (micros: number): string => (recorded.acknowledged === 0 ? '–' : formatMicros(micros));
-  return [
-    { label: 'Verdict', value: `${sign} ${name}`, note, health },
-    {
-      label: 'Calls per second',
-      value: formatCount(recorded.throughput),
-      note: `${formatCounted(calls.acknowledgedWrites, 'write')}, ${formatCounted(calls.answeredReads, 'read')}, ${formatCounted(calls.unknown, 'unknown outcome')}`,
-    },
-    { label: 'Latency, p50', value: latency(recorded.latencyMicros.p50), note: `of the whole run${link}` },
-    {
-      label: 'Latency, p99',
-      value: latency(recorded.latencyMicros.p99),
-      note: `the longest call: ${latency(recorded.latencyMicros.max)}`,
-    },
-    ...limitTiles(result),
-    ...worstFaultTiles(result),
-  ];
-}
-
-const busyOf = ({ busyShare }: SlowShare): string => (busyShare === 0 ? 'unknown' : formatShare(busyShare));
-
-function limitOf([largest]: readonly SlowShare[]): string[] {
-  if (largest === undefined) return [];
-  const { waitsFor, remedy } = explainSlowCalls(largest);
-  return [
-    `What limits p99: calls wait for ${waitsFor}. Of the slowest 1 % of the calls, the largest group (${formatShare(largest.share)}) ended ` +
-      `${whenOf(largest)} (load of the busiest host: ${busyOf(largest)}). What would help: ${remedy}. ` +
-      'The table “The slowest 1 % of the calls” has the other groups.',
-  ];
 }
 
 function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
@@ -181,24 +101,44 @@ function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
   };
 }
 
-/** Returns a phrase for the title, such as `with 3 faults`, or `with 3 outages` if none was injected. */
-function conditionsOf({ faults }: StressResult): string {
-  if (faults.length === 0) return 'without faults';
-  return `with ${formatCounted(faults.length, faults.every(({ name }) => name === 'outage') ? 'outage' : 'fault')}`;
+function costTable({ faults, usualRate }: StressResult): Table {
+  const back = ` “Back” counts from the end of the fault: until 80 % of the ${formatCount(usualRate)} per second before the first fault, and until every server had caught up and no scribe knew of missing data. At “>”, the run stopped waiting.`;
+  return {
+    title: faults.length > MAX_ROWS ? `The ${MAX_ROWS} faults with the longest gaps` : 'What each fault cost',
+    note: `The gap is the longest time without an acknowledged write. The p99 is of the calls that ended in the fault or its recovery.${usualRate > 0 ? back : ''}`,
+    head: ['fault', 'at', 'gap', 'p99', 'calls', 'rate back', 'copies back', 'cause of the gap', 'what would help'],
+    rows: worstFirst(faults)
+      .slice(0, MAX_ROWS)
+      .map((fault) => {
+        const { cause, evidence, remedy = '' } = explain(fault);
+        return [
+          fault.name,
+          formatClock(fault.startSeconds),
+          formatSeconds(fault.longestGapMillis / 1000),
+          formatMicros(fault.latencyMicros.p99),
+          formatCount(fault.latencyMicros.count),
+          formatRecovery(fault.rateBack),
+          formatRecovery(fault.copiesBack),
+          `${cause}: ${evidence}`,
+          remedy,
+        ];
+      }),
+  };
 }
 
 function historyTable({ faults, events }: StressResult): Table {
-  const made = faults.map(({ name, description, startSeconds, endSeconds, longestGapMillis }) => ({
+  const made = faults.map(({ name, description, startSeconds, endSeconds }) => ({
     seconds: startSeconds,
-    cells: [formatClock(endSeconds), name, description, span(longestGapMillis)],
+    cells: [formatClock(endSeconds), name, description],
   }));
-  const seen = events.map(({ seconds, text }) => ({ seconds, cells: ['', '', `servers saw: ${text}`, ''] }));
+  const seen = events.map(({ seconds, text }) => ({ seconds, cells: ['', '', `servers saw: ${text}`] }));
   return {
     title: 'What happened when',
-    note: 'No writes for: the longest time without an acknowledged write. Servers remember only their last events, and none from before a restart.',
-    head: ['from', 'to', 'fault', 'what happened', 'no writes for'],
+    note: `At most the last ${MAX_ROWS} rows are shown. The servers are asked after each fault, and remember nothing from before a restart.`,
+    head: ['from', 'to', 'fault', 'what happened'],
     rows: [...made, ...seen]
       .sort((left, right) => left.seconds - right.seconds)
+      .slice(-MAX_ROWS)
       .map(({ seconds, cells }) => [formatClock(seconds), ...cells]),
   };
 }
@@ -215,77 +155,58 @@ const STORED_NAMES: Readonly<Record<string, string>> = {
 };
 
 /** Returns the JSON that is stored in `timeline.json` and in the page. There, the statistics are called `figures`. */
-export function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
+function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
   const entries = Object.entries(stats).map(([name, count]) => [STORED_NAMES[name] ?? name, count]);
-  return { seed, ...rest, figures: Object.fromEntries(entries) };
+  // The histograms of the seconds would be most of a long run's report, which is written again and again.
+  const perSecond = rest.recorded.perSecond.map(({ histogram: _, ...second }) => second);
+  return {
+    schema: STRESS_SCHEMA,
+    seed,
+    ...rest,
+    recorded: { ...rest.recorded, perSecond },
+    figures: Object.fromEntries(entries),
+  };
 }
 
-/** Returns the HTML of the report. It shows `seed` and `command`, so that a reader can repeat the run. */
-export function stressPage(result: StressResult, seed: number, command: string): string {
-  const { recorded, faults, verdict, report, calls } = result;
-  const { p50, p99 } = recorded.latencyMicros;
-  const costs = costsOf(faults);
+/** Returns the HTML of the report. It shows `command`, so that a reader can repeat the run. */
+function stressPage(result: StressResult, command: string, stored: object): string {
+  const { recorded, verdict, report, calls, roundTripMillis } = result;
   // Leave out the last, partial second, which would look like a drop in throughput.
   const whole = recorded.perSecond.slice(0, Math.max(1, Math.floor(recorded.seconds)));
   const x = timeAxis(whole.length);
   const parts = partsOf(result);
-  const slowest = slowestCallsOf(result);
   return pageOf({
     title: `Stress test ${conditionsOf(result)}: ${verdict}`,
-    subtitle: `${formatSpan(recorded.seconds * 1000)}, seed ${seed}`,
-    tiles: tilesOf(result),
-    warnings: report === '' ? [] : [report],
-    code: [{ title: 'To repeat it', text: command }],
+    subtitle: result.drives.join('; '),
+    ...headlineOf(result),
+    code: [
+      ...(report === '' ? [] : [{ title: `Why it is ${verdict}`, text: report }]),
+      { title: 'To repeat it', text: command },
+    ],
     summary: [
-      verdictInWords(verdict),
-      `${formatCounted(calls.acknowledgedWrites, 'write')} and ${formatCounted(calls.answeredReads, 'read')} were answered in ${formatSpan(recorded.seconds * 1000)}; ` +
+      `${result.recordBytes === null ? '' : 'Beside the records, '}${formatCounted(calls.acknowledgedWrites, 'write')} and ${formatCounted(calls.answeredReads, 'read')} were answered; ` +
         `the outcome of ${formatCounted(calls.unknown, 'call')} is unknown to the clients.`,
-      `Half of the calls took at most ${formatMicros(p50)}, 99 % (p99) at most ${formatMicros(p99)}.`,
-      ...limitOf(slowest),
-      ...costs
-        .slice(0, 1)
-        .map(
-          ({ worst, waitsFor, remedy }) =>
-            `The longest time without an acknowledged write was ${span(worst.longestGapMillis)}, after ${formatClock(worst.startSeconds)} ` +
-            `(${worst.name}: ${worst.description}). Writes wait then for ${waitsFor}. What would help: ${remedy}.`,
-        ),
+      ...(roundTripMillis === null
+        ? []
+        : [`A round trip to the servers alone took ${formatMicros(1000 * roundTripMillis)}.`]),
     ],
     charts: [
       ...parts.map((from) => latencyChart(result, from)),
       {
         title: 'Throughput',
-        note: 'Clients wait for an answer before the next call, so a slow cluster is asked less. Red: no write was acknowledged.',
-        unit: 'calls per second',
+        note: 'Red: no write was acknowledged.',
+        unit: `${result.recordBytes === null ? 'calls' : 'records'} per second`,
         x,
         events: gapEventsOf(result),
         series: [
           { name: 'answered', values: whole.map(({ acknowledged }) => acknowledged) },
-          { name: 'failed', values: whole.map(({ failed }) => failed) },
+          { name: 'failed calls', values: whole.map(({ failed }) => failed) },
         ],
       },
       memoryChart(result, x),
     ],
     tables: [
-      {
-        title: 'The slowest 1 % of the calls',
-        head: ['ended', 'share', 'busiest host', 'calls wait for', 'what would help'],
-        rows: slowest.map((group) => {
-          const { waitsFor, remedy } = explainSlowCalls(group);
-          return [whenOf(group), formatShare(group.share), busyOf(group), waitsFor, remedy];
-        }),
-      },
-      {
-        title: 'Time without an acknowledged write, by fault',
-        head: ['fault', 'times', 'median', 'longest', 'writes wait for', 'what would help'],
-        rows: costs.map(({ worst, times, medianGapMillis, waitsFor, remedy }) => [
-          worst.name,
-          formatCount(times),
-          span(medianGapMillis),
-          span(worst.longestGapMillis),
-          waitsFor,
-          remedy,
-        ]),
-      },
+      costTable(result),
       historyTable(result),
       ...statsTables(result),
       {
@@ -294,6 +215,19 @@ export function stressPage(result: StressResult, seed: number, command: string):
         rows: Object.entries(recorded.errors).map(([code, count]) => [code, formatCount(count)]),
       },
     ],
-    report: storedReportOf(result, seed),
+    report: stored,
   });
+}
+
+/** Replaces `timeline.json` and `report.html` in `directory`. A crash leaves each file whole, either old or new. */
+export async function writeReport(
+  directory: string,
+  result: StressResult,
+  seed: number,
+  command: string,
+): Promise<void> {
+  const stored = storedReportOf(result, seed);
+  const page = stressPage(result, command, stored);
+  await replaceFile(join(directory, 'timeline.json'), `${JSON.stringify(stored)}\n`);
+  await replaceFile(join(directory, 'report.html'), page);
 }

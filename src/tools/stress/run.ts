@@ -13,68 +13,63 @@
  *
  * The run proceeds in phases. A phase consists of one fault and the recovery from it, and is checked while the next
  * phase runs. At the end, old data is read again, the scribes' logs are compared, and the archive, if there is one, is
- * restored and checked. timeline.ts measures latencies and outages throughout, and report-page.ts presents the result.
+ * restored and checked. schedule.ts chooses the faults, timeline.ts measures latencies and outages throughout, and
+ * headline.ts and report-page.ts present the result.
  */
 
+import { setTimeout as pause } from 'node:timers/promises';
+import { formatCount } from '../../base/format.ts';
 import { workerStatus } from '../../net/rpc/status-queries.ts';
-import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
-import { overviewOf } from '../../ops/operator/monitor/overview.ts';
 import { scriptorium } from '../cluster/command.ts';
 import { shardFlagsOf } from '../cluster/local-cluster.ts';
 import { until } from '../cluster/until.ts';
+import { doubtsAtStart } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
 import { WrongAnswer } from './answers.ts';
+import type { FaultName } from './faults.ts';
+import { trimServerLogs } from './history-files.ts';
 import { HostWatch } from './host-watch.ts';
 import { Random } from './random.ts';
+import { Schedule } from './schedule.ts';
 import { openInShard, sumOfStats } from './shards.ts';
 import { openStore } from './store-workload.ts';
-import type { Servers, Stats, Target } from './target.ts';
-import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
+import type { Servers, Stats, Target, TargetFaults } from './target.ts';
+import { type CallCounts, type FaultRecord, OUTAGE_MILLIS, RateWatch, Timeline } from './timeline.ts';
 import type { OpenWorkload, Workload, WorkloadContext } from './workload.ts';
 
 export interface StressOptions {
-  /** The minimum duration. The run continues beyond it until every kind of fault has been injected once. */
-  readonly seconds: number;
-  /** Seeds the clients' choice of calls. */
+  /** How long the load and the faults go on. Default: one round of all faults, or a minute if there are none. */
+  readonly seconds?: number | undefined;
+  /** Seeds the order of the faults, and the clients' choice of calls. */
   readonly seed: number;
   /** An empty directory for the history files, in which workloads record their calls and answers. */
   readonly directory: string;
   /** The workloads, which run concurrently. Default: the workload of the key-value store. */
   readonly workloads?: readonly OpenWorkload[];
+  /** Opens the record load, which serves all shards. It is opened first, because it may measure the idle cluster. */
+  readonly load?: (context: Pick<WorkloadContext, 'target' | 'fail'> & Pick<Timeline, 'observe'>) => Promise<Workload>;
   readonly onFault?: (fault: FaultRecord) => void;
-  /** Called at intervals while one step of the run takes long, so that a slow run can be told from a hung one. */
-  readonly onWaiting?: (text: string) => void;
+  /** Called before the load with each reason to distrust the run's figures. */
+  readonly onDoubt?: (doubt: string) => void;
+  /** Called once a second, and when a fault begins, with one line that says where the run stands. */
+  readonly onProgress?: (text: string) => void;
+  /** Stores the result so far. It is called from time to time and at an abort, one call at a time, and must not reject. */
+  readonly save?: (result: StressResult) => Promise<void>;
   /** Aborting ends the run early. The calls made until then are still checked. */
   readonly signal?: AbortSignal;
 }
 
-interface ServerEvent {
-  /** The time of the event, in seconds since the run began. */
-  readonly seconds: number;
-  readonly kind: string;
-  /** A short name of the event. `text` is its full description. */
-  readonly label: string;
-  readonly text: string;
-}
-
-const ANSWER_MILLIS = 2000;
-const WAITING_MILLIS = 30_000;
-
-/**
- * Returns the events that the servers recorded during the run, oldest first. They reveal elections, and faults that the
- * run did not inject. A server remembers only its latest events, and none from before a restart.
- */
-async function askServerEvents(
-  { workers, access }: Target,
-  clock: { readonly seconds: number },
-): Promise<ServerEvent[]> {
-  const asked = clock.seconds;
-  const { events } = overviewOf(await new ClusterWatch(ANSWER_MILLIS).poll({ access, scribes: [], workers }));
-  return events
-    .map(({ ageMillis, kind, label, text }) => ({ seconds: asked - ageMillis / 1000, kind, label, text }))
-    .filter(({ seconds, kind }) => seconds >= 0 && kind !== 'outage') // the clients measure outages themselves
-    .reverse();
-}
+/** How long the load runs before the first fault, to show its usual rate. */
+const USUAL_MILLIS = 1500;
+/** The length of a phase without a fault. */
+const QUIET_SECONDS = 2;
+/** How long the run waits for the rate and the copies once the cluster serves again. */
+const PATIENCE_SECONDS = 5;
+const RATE_SAMPLE_MILLIS = 50;
+const COPIES_POLL_MILLIS = 500;
+const NOISE_SAMPLE_MILLIS = 2000;
+/** Saving stalls the clients, and takes longer as the report grows. So the pause grows with the age of the run. */
+const SAVE_PAUSE = { leastSeconds: 5, shareOfAge: 0.01 };
 
 export interface StressResult extends Readonly<HostWatch['found']> {
   /** `invalid` if the cluster broke a guarantee, `unknown` if the run could not be checked. */
@@ -86,7 +81,15 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   readonly phases: number;
   readonly faults: readonly FaultRecord[];
   readonly gaps: Timeline['gaps'];
-  readonly events: readonly ServerEvent[];
+  /** False in a result that was saved while the run went on. Such a result is never `valid`. */
+  readonly isFinished: boolean;
+  /** The faults that were asked for, but never began. */
+  readonly missedFaults: readonly FaultName[];
+  /** The fault from which the cluster had not recovered yet. It is not among `faults`. */
+  readonly unfinishedFault: FaultName | null;
+  /** The rate before the first fault, in the unit of `recorded.throughput`. 0 if it was not measured. */
+  readonly usualRate: number;
+  readonly recordBytes: Timeline['recordBytes'];
   readonly recorded: Recorded;
 }
 
@@ -96,7 +99,8 @@ const VERIFY_FOUND_WRONG = 5;
 class Stress {
   readonly #options: StressOptions;
   readonly #target: Target;
-  readonly #timeline = new Timeline((name) => this.#begin(`the fault ${name}`));
+  readonly #schedule: Schedule;
+  readonly #faults: FaultRecord[] = [];
   readonly #workloads: Workload[] = [];
   readonly #hosts: HostWatch;
   #verdict: StressResult['verdict'] = 'valid';
@@ -105,71 +109,114 @@ class Stress {
   #restored: Stats | undefined;
   /** What the run is doing now, in words. */
   #step = '';
-  #reminder: NodeJS.Timeout | undefined;
+  #timeline = new Timeline();
+  #isLoading = true;
+  #usualRate = 0;
+  #saved: Promise<unknown> = Promise.resolve();
+  #nextSaveSeconds = 0;
 
   constructor(options: StressOptions, target: Target) {
     this.#options = options;
     this.#target = target;
     this.#hosts = new HostWatch(target);
+    const { names = [], typicalSeconds } = target.faults ?? {};
+    this.#schedule = new Schedule(options.seed, names, options.seconds, typicalSeconds);
   }
 
   async run(): Promise<StressResult> {
-    const sampling = setInterval(() => void this.#hosts.sample(this.#timeline.seconds), 1000);
+    const { signal, onDoubt, load } = this.#options;
+    const timers: NodeJS.Timeout[] = [];
     try {
-      this.#begin('the load');
-      await Promise.all([this.#open(), this.#hosts.findScribes().then(() => this.#hosts.sample(0))]);
+      await this.#hosts.open();
+      if (onDoubt) for (const doubt of await doubtsAtStart(this.#hosts)) onDoubt(doubt);
+      await this.#open();
+      await this.#hosts.sample();
+      this.#timeline = new Timeline(load !== undefined); // the run's time begins with the load
+      this.#step = 'the load';
+      timers.push(setInterval(() => this.#tick(), 1000));
+      timers.push(setInterval(() => void this.#hosts.sample(), NOISE_SAMPLE_MILLIS));
+      // Save at once, because an impatient user's second signal ends the process.
+      signal?.addEventListener('abort', this.#save);
       await this.#unlessItFails(() => this.#runPhases());
-      this.#begin('the last reads');
+      this.#isLoading = false;
+      this.#step = 'the last reads';
       // Check the last phase even if the cluster did not recover: the answers given until then may have been wrong.
       if (this.#verdict !== 'invalid') await this.#unlessItFails(() => this.#closePhase((it) => it.finish()));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain(this.#target));
       for (const shard of new Set([0, ...this.#shards]))
         if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs(shard));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#restore());
-      this.#begin("the check of the cluster's health");
+      this.#step = "the check of the cluster's health";
       if (this.#verdict === 'valid') await this.#unlessItFails(async () => this.#target.healthy?.());
+      await Promise.all([this.#hosts.sample(), this.#hosts.poll(this.#timeline.seconds)]);
+      this.#hosts.closePhase();
     } finally {
-      clearInterval(sampling);
-      clearInterval(this.#reminder);
+      for (const timer of timers) clearInterval(timer);
+      signal?.removeEventListener('abort', this.#save);
       this.#hosts.close();
+      await this.#saved;
       await this.#each((it) => it.close(this.#verdict === 'valid'));
     }
+    return this.#result(true);
+  }
+
+  #result(isFinished: boolean): StressResult {
+    const isOpen = !isFinished && this.#verdict === 'valid';
+    const { calls, gaps, recordBytes } = this.#timeline;
     return {
-      verdict: this.#verdict,
-      report: this.#report,
-      calls: this.#timeline.calls,
+      verdict: isOpen ? 'unknown' : this.#verdict,
+      report: isOpen
+        ? `this report was written during ${this.#step}; nothing wrong was found until then`
+        : this.#report,
+      isFinished,
+      calls,
       stats: { ...sumOfStats(this.#workloads.map((it) => it.stats())), ...this.#target.stats?.(), ...this.#restored },
       phases: this.#phases,
-      faults: this.#timeline.faults,
-      gaps: this.#timeline.gaps,
-      recorded: this.#timeline.finish(),
+      faults: this.#faults,
+      missedFaults: this.#schedule.missed,
+      unfinishedFault: this.#schedule.current,
+      gaps,
+      usualRate: this.#usualRate,
+      recordBytes,
+      recorded: this.#timeline.recorded(isFinished),
       ...this.#hosts.found,
-      events: await askServerEvents(this.#target, this.#timeline),
     };
+  }
+
+  readonly #save = (): void => {
+    this.#nextSaveSeconds = Infinity;
+    this.#saved = this.#saved.then(async () => {
+      await this.#options.save?.(this.#result(false));
+      const { seconds } = this.#timeline;
+      this.#nextSaveSeconds = seconds + Math.max(SAVE_PAUSE.leastSeconds, SAVE_PAUSE.shareOfAge * seconds);
+    });
+  };
+
+  #tick(): void {
+    if (this.#timeline.seconds >= this.#nextSaveSeconds) this.#save();
+    this.#showProgress();
+  }
+
+  #showProgress(): void {
+    const { onProgress, signal } = this.#options;
+    const { seconds, acknowledged } = this.#timeline;
+    if (signal?.aborted === true) onProgress?.(`stopping after ${this.#step}; a second Ctrl+C ends at once`);
+    else if (!this.#isLoading) onProgress?.(`final checks: ${this.#step}`);
+    else onProgress?.(`${this.#schedule.describe(seconds)}; ${formatCount(acknowledged)} acknowledged`);
   }
 
   get #shards(): readonly number[] {
     return this.#target.shards ?? [0];
   }
 
-  #begin(step: string): void {
-    this.#step = step;
-    clearInterval(this.#reminder);
-    this.#reminder = setInterval(() => {
-      const { acknowledgedWrites } = this.#timeline.calls;
-      this.#options.onWaiting?.(`still busy with ${step}; acknowledged writes so far: ${acknowledgedWrites}`);
-    }, WAITING_MILLIS);
-  }
-
   async #open(): Promise<void> {
-    const { seed, directory, workloads = [openStore] } = this.#options;
+    const { seed, directory, workloads = [openStore], load } = this.#options;
+    const observe: Timeline['observe'] = (call, shard) => this.#timeline.observe(call, shard);
+    const fail: WorkloadContext['fail'] = ({ verdict, report }) => this.#fail(verdict, report);
+    if (load) this.#workloads.push(await load({ target: this.#target, observe, fail }));
     const shared = { target: this.#target, random: new Random(seed), directory };
     for (const shard of this.#shards) {
-      const context: WorkloadContext = {
-        ...shared,
-        observe: (call) => this.#timeline.observe(call, shard),
-        fail: ({ verdict, report }) => this.#fail(verdict, report),
-      };
+      const context: WorkloadContext = { ...shared, fail, observe: (call) => observe(call, shard) };
       for (const open of workloads) this.#workloads.push(await openInShard(open, context, shard));
     }
   }
@@ -183,7 +230,7 @@ class Stress {
   }
 
   async #restore(): Promise<void> {
-    this.#begin('the restore from the archive');
+    this.#step = 'the restore from the archive';
     this.#restored = await this.#target.restore?.((servers) => this.#readAgain(servers));
   }
 
@@ -224,31 +271,115 @@ class Stress {
 
   /** Runs and checks one phase after another, until the run is complete or aborted, or a check fails. */
   async #runPhases(): Promise<void> {
-    const { seconds, signal, onFault } = this.#options;
-    const isComplete = (): boolean =>
-      this.#timeline.seconds >= seconds && this.#timeline.faults.length >= this.#target.minFaults;
+    const { signal, onFault, directory } = this.#options;
+    const { faults } = this.#target;
+    const timeline = this.#timeline;
     for (const workload of this.#workloads) workload.start();
-    const served = (): Promise<void> => this.#each((it) => it.served());
-    await served();
+    await this.#served();
+    // The first fault is chosen as of the start, so that a slow start does not leave a short run without any fault.
+    let nowSeconds = 0;
+    if (faults) await this.#measureUsualRate();
+    timeline.forgetGap();
     let checked = Promise.resolve();
-    const isValid = (): Promise<boolean> => checked.then(() => this.#verdict === 'valid');
-    while (!isComplete() && signal?.aborted !== true && this.#verdict === 'valid') {
-      const fault = await this.#target.phase(this.#timeline, served, isValid);
-      if (fault !== null) onFault?.(fault);
-      this.#hosts.noteMemory(this.#timeline.seconds);
-      if (fault !== null) void this.#hosts.findScribes();
+    while (!this.#schedule.isOver(nowSeconds) && signal?.aborted !== true && this.#verdict === 'valid') {
+      const name = this.#schedule.begin(nowSeconds);
+      const fault = faults && name ? await this.#suffer(faults, name) : await this.#watch();
+      this.#schedule.end(timeline.seconds);
+      this.#step = 'the load';
+      if (fault !== null) {
+        this.#faults.push(fault);
+        onFault?.(fault);
+      }
+      this.#hosts.noteMemory(timeline.seconds);
+      await trimServerLogs(directory);
       // Wait for the previous check, so that only two phases are in memory: one being checked and one running.
       await checked;
       checked = this.#closePhase((it) => it.closePhase());
       checked.catch(() => {}); // a rejection is thrown later, where `checked` is awaited
+      // The reads of a check would time out while hosts reboot, so no check runs beside a fault that may be a reboot.
+      if (faults?.mayReboot) await checked;
+      nowSeconds = timeline.seconds;
     }
     await checked;
     if (signal?.aborted === true)
       this.#fail('unknown', 'the run was stopped early; nothing wrong was found until then');
   }
 
+  #served(): Promise<void> {
+    return this.#each((it) => it.served());
+  }
+
+  async #measureUsualRate(): Promise<void> {
+    const { seconds, acknowledged } = this.#timeline;
+    await pause(USUAL_MILLIS);
+    this.#usualRate = (this.#timeline.acknowledged - acknowledged) / (this.#timeline.seconds - seconds);
+  }
+
+  /** Injects a fault, waits for the recovery, and returns what both have cost. */
+  async #suffer(faults: TargetFaults, name: FaultName): Promise<FaultRecord> {
+    const timeline = this.#timeline;
+    this.#step = `the fault ${name}`;
+    this.#showProgress();
+    timeline.forgetGap();
+    const closePhase = timeline.openPhase();
+    const startSeconds = timeline.seconds;
+    const description = await faults.inject(name, this.#faults);
+    const endSeconds = timeline.seconds;
+    const recovery = await this.#recover(faults);
+    const times = { startSeconds, endSeconds, recoveredSeconds: timeline.seconds };
+    return { name, description, ...times, ...closePhase(), ...recovery, observed: this.#hosts.closePhase() };
+  }
+
+  /** Waits until the cluster serves again after a fault, and measures when the rate and the copies were back. */
+  async #recover(faults: TargetFaults): Promise<Pick<FaultRecord, 'rateBack' | 'copiesBack'>> {
+    const timeline = this.#timeline;
+    const endSeconds = timeline.seconds;
+    const recoveryAt = (at: number | null) => ({ seconds: (at ?? timeline.seconds) - endSeconds, isBack: at !== null });
+    let lastSeconds = Infinity;
+    const isPatient = (): boolean => timeline.seconds < lastSeconds;
+    const rate = async () => {
+      const watch = new RateWatch(this.#usualRate);
+      for (; watch.backSeconds === null && isPatient(); await pause(RATE_SAMPLE_MILLIS))
+        watch.sample(timeline.seconds, timeline.acknowledged);
+      return recoveryAt(watch.backSeconds);
+    };
+    const copies = async () => {
+      for (; isPatient(); await pause(COPIES_POLL_MILLIS)) {
+        const { seconds } = timeline;
+        if (await this.#hosts.poll(seconds)) return recoveryAt(seconds);
+      }
+      return recoveryAt(null);
+    };
+    try {
+      const rateBack = rate();
+      await faults.caughtUp();
+      const served = this.#served().then(() => {
+        lastSeconds = timeline.seconds + PATIENCE_SECONDS;
+      });
+      const [copiesBack] = await Promise.all([copies(), served]);
+      return { rateBack: await rateBack, copiesBack };
+    } finally {
+      lastSeconds = 0;
+    }
+  }
+
+  /** Lets the load run without a fault. If the run injects no faults at all, returns the phase's longest outage. */
+  async #watch(): Promise<FaultRecord | null> {
+    const timeline = this.#timeline;
+    const closePhase = timeline.openPhase();
+    await pause(1000 * Math.max(0, Math.min(QUIET_SECONDS, this.#schedule.seconds - timeline.seconds)));
+    await this.#served();
+    const cost = closePhase();
+    await this.#hosts.poll(timeline.seconds);
+    const observed = this.#hosts.closePhase();
+    if (this.#target.faults || cost.longestGapMillis <= OUTAGE_MILLIS) return null;
+    const endSeconds = cost.gapEndSeconds;
+    const times = { startSeconds: endSeconds - cost.longestGapMillis / 1000, endSeconds, recoveredSeconds: endSeconds };
+    return { name: 'outage', description: 'no write was acknowledged', ...times, ...cost, observed };
+  }
+
   async #compareLogs(shard: number): Promise<void> {
-    this.#begin("the comparison of the scribes' logs");
+    this.#step = "the comparison of the scribes' logs";
     const { clusterFlags, tls } = this.#target;
     const flags = [...clusterFlags, ...shardFlagsOf(shard), ...(tls === undefined ? [] : ['--tls', tls])];
     let output = '';

@@ -2,15 +2,12 @@
  * The target of a stress run on an existing cluster (`--cluster`). The run injects no faults, and only records the
  * outages that it observes. The cluster may hold real data, so the run's keys get a unique prefix.
  */
-import { setTimeout as pause } from 'node:timers/promises';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { randomHex } from '../../base/random.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { refuse } from '../machine/calls-module.ts';
 import type { Target } from './target.ts';
-
-const PHASE_MILLIS = 2_000;
 
 /**
  * Returns an existing cluster as the target of a run. Rejects with BAD_OPTION unless the cluster's workers run
@@ -36,8 +33,6 @@ export async function joinCluster(
     tls,
     // ../fleet/foreign-data.ts relies on this format to distinguish the keys of stress runs from users' keys.
     prefix: `stress-${randomHex(8)}:`,
-    minFaults: 0,
-    phase: (timeline, served) => timeline.watch(() => pause(PHASE_MILLIS).then(served)),
     end: async () => {},
   };
 }

@@ -26,6 +26,8 @@ const WRITES_BETWEEN = 100;
 const READ_MILLIS = 3_000;
 /** The number of values from each phase that are kept, and read again at the end of the run. */
 const KEPT_VALUES = 100;
+/** Beyond this many kept values, every second value is given up. */
+const MAX_KEPT_VALUES = 4000;
 /** A reader rests this long before each read, for each other shard. */
 const READER_REST_MILLIS = 30;
 
@@ -61,7 +63,7 @@ class StoreWorkload implements Workload {
   readonly #context: WorkloadContext;
   readonly #load: Load;
   readonly #bank: BankLoad;
-  readonly #files: HistoryFiles;
+  #files: HistoryFiles;
   readonly #kept = new Map<string, string>();
   readonly #remover: ClientAccess;
   #phases = 0;
@@ -122,6 +124,7 @@ class StoreWorkload implements Workload {
     const [operations, bank] = await closed;
     const { fail } = this.#context;
     this.#phases += 1;
+    this.#files = this.#files.rotated();
     this.#files.write(this.#phases, operations, bank.operations);
     const { verdict, report } = checkHistory(operations);
     if (verdict !== 'valid') fail({ verdict: verdict === 'invalid' ? 'invalid' : 'unknown', report });
@@ -135,6 +138,11 @@ class StoreWorkload implements Workload {
       kept += 1;
     }
     const checked = new Set(operations.map(({ key }) => key));
+    const surplus = this.#kept.size > MAX_KEPT_VALUES ? [...this.#kept.keys()].filter((_, at) => at % 2 === 1) : [];
+    for (const key of surplus) {
+      this.#kept.delete(key);
+      checked.add(key);
+    }
     const banks = new Set(bank.operations.map(({ key }) => key));
     await this.#remover.remove([...checked, ...[...banks].flatMap(keysOfBank)].filter((key) => !this.#kept.has(key)));
   }

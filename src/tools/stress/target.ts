@@ -5,9 +5,11 @@
 
 import type { Access } from '../../net/security.ts';
 import { Client, type ClientOptions } from '../../node/client/client.ts';
+import type { HostNames } from '../bench/host-observer.ts';
 import type { Finished } from '../cluster/command.ts';
+import type { FaultName } from './faults.ts';
 import type { Caller } from './store-access.ts';
-import type { FaultRecord, Timeline } from './timeline.ts';
+import type { FaultRecord } from './timeline.ts';
 
 /** Counters for the report, keyed by their descriptions. They show which cases the run has actually exercised. */
 export type Stats = Readonly<Record<string, number>>;
@@ -47,6 +49,19 @@ export const callerOf = async (servers: Servers, number: number): Promise<Caller
   (number % 2 === 1 ? servers.throughApplications?.(servers.access.shard) : undefined) ??
   (await Client.connect(clientOptionsOf(servers)));
 
+export interface TargetFaults {
+  /** The faults of one round. */
+  readonly names: readonly FaultName[];
+  /** The rough duration of each fault that takes much longer here than on a local cluster. */
+  readonly typicalSeconds?: { readonly [name in FaultName]?: number };
+  /** True if some fault reboots the hosts. */
+  readonly mayReboot?: boolean;
+  /** Injects a fault and ends it. Resolves to a description of what was done. */
+  inject(name: FaultName, earlier: readonly FaultRecord[]): Promise<string>;
+  /** Waits until there is a leader, and every server has the committed entries. */
+  caughtUp(): Promise<void>;
+}
+
 export interface Target extends Servers {
   /** The flags that name the cluster to a command of `scriptorium`, without `--tls`. */
   readonly clusterFlags: readonly string[];
@@ -54,16 +69,9 @@ export interface Target extends Servers {
   readonly shards?: readonly number[];
   /** A string that every key written by the run contains. Other users of the cluster must not have it in their keys. */
   readonly prefix: string;
-  /** The run continues until at least this many faults have occurred. */
-  readonly minFaults: number;
-  /**
-   * Runs one phase: injects a fault and waits for the recovery. Resolves to the record of the fault, or to null if the
-   * phase had no fault. Some targets, such as running-cluster.ts, inject no faults themselves.
-   *
-   * @param served waits until the workloads have made further progress.
-   * @param isValid waits for the checks of all earlier phases, and resolves to whether they passed.
-   */
-  phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
+  /** Absent if the run injects no faults, and only watches for outages. */
+  readonly faults?: TargetFaults;
+  readonly hostNames?: HostNames;
   /** Restores the archive into a new cluster, and calls `check` on that cluster. Present only with an archive. */
   restore?(check: (restored: Servers) => Promise<void>): Promise<Stats>;
   /** Runs `scriptorium verify` on a host of the cluster, so that the logs need not be sent to this machine. */

@@ -19,7 +19,6 @@ async function follow(text: string, hosts: Hosts, operator: Operator): Promise<v
     'fleet up': `--ssh-config ${hosts.sshConfig}`,
     'bench --': '--seconds 12',
     tune: '--seconds 12',
-    stress: '--seconds 1',
   });
   const lines = [...text.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block]) => block!.split('\n'));
   assert.match(lines.join(), /fleet up.*bench.*stress.*fleet down/);
@@ -43,14 +42,14 @@ export async function guide(hosts: Hosts): Promise<void> {
   const operator = new Operator(hosts);
   await follow(STEPS, hosts, operator);
   for (const { name } of hosts.all) assert.ok(operator.read('bench.html').includes(name), `the report names ${name}`);
-  const { faults, gaps, memory, busyShares } = JSON.parse(operator.read('stress/timeline.json')) as StressResult;
+  const { faults, gaps, memory, noise } = JSON.parse(operator.read('stress/timeline.json')) as StressResult;
   assert.deepEqual(new Set(faults.map(({ name }) => name)), new Set(Object.keys(FLEET_FAULTS)));
   const { endSeconds } = faults.find(({ name }) => name === 'power-loss')!;
   assert.ok(
     gaps.some(({ from, to }) => from < endSeconds && to > endSeconds),
     'a gap lasts until the servers serve',
   );
-  assert.ok(memory.some(({ scribeBytes }) => scribeBytes !== null) && busyShares.some((share) => share > 0));
+  assert.ok(memory.some(({ scribeBytes }) => scribeBytes !== null) && noise.length > 0);
 }
 
 export async function guideWithMachine(hosts: Hosts): Promise<void> {

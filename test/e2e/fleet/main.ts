@@ -223,7 +223,7 @@ async function killedController(hosts: Hosts): Promise<void> {
 // A mutant of the package whose scribes acknowledge before their fsync. `stress` must detect the lost writes.
 
 /** The options with which `stress` detects the mutant. The real package must pass with the same options. */
-const POWER_LOSS = '--seconds 1 --faults power-loss --allow-reboot';
+const POWER_LOSS = '--faults power-loss --allow-reboot';
 
 /** Builds the mutant in `folder`, and returns its main script. `fleet up` uploads the package that it is run from. */
 function makePackage(folder: string): string {

@@ -40,8 +40,7 @@ test('bench loads a typed machine, and reports its commands and refusals', async
   assert.ok(Math.abs(JSON.parse(readFileSync(out, 'utf8')).machine.refusedShare - 0.5) < 0.2);
 });
 
-const stress = (...args: string[]) =>
-  scriptorium('stress', '--seconds', '1', '--out-dir', temporaryDirectory(), ...args);
+const stress = (...args: string[]) => scriptorium('stress', '--out-dir', temporaryDirectory(), ...args);
 
 test('stress finds the ledger example valid under faults', async () => {
   const sound = await stress(
@@ -60,5 +59,5 @@ test('stress detects a machine that keeps a variable outside its state', async (
     let count = 0;
     export default defineMachine({ name: 'ids', state: () => ({}), commands: (command) => ({ next: command(() => ++count) }) });`);
   const { stdout, stderr } = await stress('--machine', machine, '--faults', 'kill');
-  assert.match(stdout, /not deterministic.*\ninvalid\n$/, stdout + stderr);
+  assert.match(stdout, /not deterministic.*\ninvalid\n$/s, stdout + stderr);
 });

@@ -1,12 +1,12 @@
 /** Tests the option `--machine` of `bench` and `stress`, with small state machines that are written for each test. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { loadMachine } from '../../../src/tools/machine/calls.ts';
-import { costTable, measureCommands, refusalsOf } from '../../../src/tools/machine/costs.ts';
-import { type Answered, ReplayChecker } from '../../../src/tools/stress/machine/checker.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { verdictOf } from '../../../src/tools/bench/summary.ts';
+import { loadMachine } from '../../../src/tools/machine/calls.ts';
+import { costTable, measureCommands, refusalsOf } from '../../../src/tools/machine/costs.ts';
 import { machineSubject, watchTimers } from '../../../src/tools/machine/target.ts';
+import { type Answered, ReplayChecker } from '../../../src/tools/stress/machine/checker.ts';
 import { load, moduleWith, stressOn } from './runs.ts';
 
 const OF_BYTES = `export default () => {
@@ -51,7 +51,10 @@ test('stress on a byte-level state machine', async (context) => {
     assert.match(await only('refuse'), /^unknown: .*refused every call/);
   });
   await context.test('finds a command that throws', async () => {
-    assert.match(await only('a', 'throw', 'no bytes'), /^invalid: .* \d+ commands threw an error; fix this call: apply/);
+    assert.match(
+      await only('a', 'throw', 'no bytes'),
+      /^invalid: .* \d+ commands threw an error; fix this call: apply/,
+    );
   });
   await context.test('finds a reply that differs in a replay', async () => {
     assert.match(

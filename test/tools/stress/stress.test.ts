@@ -1,7 +1,9 @@
 /** Runs `scriptorium stress` on real clusters under faults, and checks the verdicts and the files that it writes. */
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { decodeAnswer, encodeCommand, encodeQuery } from '../../../src/apps/kv/format.ts';
@@ -9,16 +11,17 @@ import { Client } from '../../../src/node/client/client.ts';
 import { Cluster, SMALL_SEGMENTS } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
+import { environment, PROGRAM } from '../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { type FaultName, faultsFor } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
-import { runStress } from '../../../src/tools/stress/run.ts';
+import { runStress, type StressResult } from '../../../src/tools/stress/run.ts';
 import { operate, succeed } from '../../cli/program.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
 /** A short run ends when each of its faults has been injected once. */
-const SHORT_RUN = ['--seconds', '1', '--seed', '7'];
+const SHORT_RUN = ['--seed', '7'];
 const LONG_IN_SOAK = budget(SHORT_RUN, ['--seconds', String(SOAK_MINUTES * 60)]);
 
 test('P23: a run that kills all servers and cuts a link is valid, and writes all its result files', async () => {
@@ -26,7 +29,10 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   const out = join(scratch, 'results');
   const args = [...SHORT_RUN, '--faults', 'kill-all,partition', '--out-dir', out];
   const stdout = await succeed('stress', ...args);
-  assert.match(stdout, /kill-all: all servers.*\nfaults +2\nvalid\n$/s);
+  assert.match(
+    stdout,
+    /kill-all: all servers.*\nVerdict +✓ Valid.* with\s+2\s+faults.*shared\s+by\s+3\s+scribes.*\nvalid\n$/s,
+  );
 
   const text = (name: string): string => readFileSync(join(out, name), 'utf8');
   const lines = text('history.jsonl')
@@ -39,11 +45,12 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   assert.equal(lines.filter(isWrite).length, timeline.calls.acknowledgedWrites);
   assert.match(text('registers.edn'), /^\{:index 0, :process 0, :type :invoke, :f :\w+, :value \["/);
   assert.match(text('lists.edn'), /:type :ok, :f :txn, :value \[\[:append "text:0:\d" \d+\]\]/);
-  assert.match(text('report.html'), /Valid: nothing acknowledged was lost/);
-  assert.match(
-    text('report.html'),
-    /99 % \(p99\) at most .* after 00:\d\d \(.*Writes wait then for .* What would help: /s,
-  );
+  assert.match(text('report.html'), /✓ Valid.*nothing acknowledged was lost.*What each fault cost/s);
+  const { observed, latencyMicros, copiesBack } = (timeline as StressResult).faults.find(
+    (it) => it.name === 'kill-all',
+  )!;
+  assert.ok(observed.hasNewTerm && !observed.workerStarts.includes(null));
+  assert.ok(latencyMicros.count > 0 && copiesBack!.seconds > 0 && timeline.noise.length === 1);
   assert.ok(timeline.memory.length === 2 && timeline.memory[0].workerBytes > 2 ** 20);
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
 });
@@ -107,7 +114,7 @@ const FAULTS_WITH_TLS: readonly FaultName[] = budget(
 test(`a run with TLS is valid under ${FAULTS_WITH_TLS.join(', ')}`, { skip: noLazyDisk() ?? false }, async () => {
   const run = { seed: 7, directory: temporaryDirectory() };
   const target = await startOwnCluster({ ...run, faults: FAULTS_WITH_TLS, hasCertificates: true });
-  const seconds = budget(1, SOAK_MINUTES * 60);
+  const seconds = budget(undefined, SOAK_MINUTES * 60);
   const { verdict, report, faults } = await runStress(target, { ...run, seconds });
   assert.equal(verdict, 'valid', report);
   assert.deepEqual(new Set(faults.map(({ name }) => name)), new Set(FAULTS_WITH_TLS));
@@ -118,7 +125,7 @@ test(`a run with TLS is valid under ${FAULTS_WITH_TLS.join(', ')}`, { skip: noLa
 
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
 
-test("stress and bench work on an existing TLS cluster that loses its leader, and leave its users' keys alone", () =>
+test("stress and bench work on an existing TLS cluster that loses its leader, and leave its users' keys alone", (context) =>
   Cluster.with({ tls: true, scribes: 1, workers: 2, format: SMALL_SEGMENTS }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });
@@ -127,7 +134,7 @@ test("stress and bench work on an existing TLS cluster that loses its leader, an
     await client.propose(encodeCommand(words('SET', 'bank:0:0', 'mine')));
 
     const out = join(cluster.directory, 'results');
-    const running = scriptorium('stress', '--cluster', cluster.clusterFile, ...SHORT_RUN, '--out-dir', out);
+    const running = scriptorium('stress', '--cluster', cluster.clusterFile, '--seconds', '1', '--out-dir', out);
     await until('keys of the run', async () => ((await read('DBSIZE')) === ':1\r\n' ? undefined : true));
     await cluster.process((await cluster.leader()).id).killHard();
     const { code, stdout, stderr } = await running;
@@ -142,4 +149,23 @@ test("stress and bench work on an existing TLS cluster that loses its leader, an
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
     assert.match(plain.stderr, /BAD_CERTIFICATE: .*a certificate is required.*; give --tls/);
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);
+    await context.test(
+      'a long run writes its report as it goes, outlives its terminal, and can be interrupted',
+      async () => {
+        const directory = temporaryDirectory();
+        const args = ['stress', '--cluster', cluster.clusterFile, '--seconds', '3600', '--out-dir', directory];
+        const child = spawn(process.execPath, [PROGRAM, ...args], { env: environment(), signal: context.signal });
+        const exited = once(child, 'exit');
+        const stored = (): StressResult => JSON.parse(readFileSync(join(directory, 'timeline.json'), 'utf8'));
+        await until('the first report', () => existsSync(join(directory, 'report.html')) || undefined);
+        assert.deepEqual([stored().verdict, stored().isFinished], ['unknown', false]);
+        child.stdout.destroy();
+        child.stderr.destroy();
+        child.kill('SIGHUP');
+        child.kill('SIGINT');
+        assert.deepEqual(await exited, [1, null]);
+        assert.ok(stored().isFinished);
+        assert.match(stored().report, /stopped early; nothing wrong/);
+      },
+    );
   }));

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CallOutcome } from '../../../src/tools/stress/store-access.ts';
-import { Timeline } from '../../../src/tools/stress/timeline.ts';
+import { RateWatch, Timeline } from '../../../src/tools/stress/timeline.ts';
 
-test('the longest time without a successful write is recorded once as an outage, despite reads', async () => {
+test('the longest time without a successful write counts for one phase, despite reads', () => {
   const timeline = new Timeline();
   const start = performance.now();
   const answered = (isWrite: boolean, millis: number): void =>
@@ -15,15 +15,22 @@ test('the longest time without a successful write is recorded once as an outage,
       outcome: { kind: 'answered', result: null },
     });
   answered(true, 1000);
-  const outage = await timeline.watch(async () => {
-    answered(false, 2000);
-    answered(true, 4000);
-    answered(true, 4010);
-  });
-  assert.equal(Math.round(outage?.longestGapMillis ?? 0), 3000);
-  assert.equal(Math.round((outage?.endSeconds ?? 0) - (outage?.startSeconds ?? 0)), 3);
-  assert.equal(await timeline.watch(async () => answered(true, 4020)), null);
-  assert.deepEqual(timeline.faults, [outage]);
+  const closePhase = timeline.openPhase();
+  answered(false, 2000);
+  answered(true, 4000);
+  answered(true, 4010);
+  const { longestGapMillis, latencyMicros } = closePhase();
+  assert.deepEqual([Math.round(longestGapMillis), latencyMicros.count], [3000, 3]);
+  const closeNext = timeline.openPhase();
+  answered(true, 4020);
+  assert.equal(Math.round(closeNext().longestGapMillis), 10);
+});
+
+test('the rate is not back while calls trickle, nor before the burst that ends a silence', () => {
+  const watch = new RateWatch(80);
+  for (const [eighth, count] of [0, 1, 2, 3, 4, 4, 4, 4, 4, 90, 100, 110, 120].entries())
+    watch.sample(eighth / 8, count);
+  assert.equal(watch.backSeconds, 1);
 });
 
 test('the timeline records each gap between successful writes, including a gap that never ends', () => {
@@ -44,19 +51,18 @@ test('the timeline records each gap between successful writes, including a gap t
   );
 });
 
-test('the writes of one shard hide neither the outage nor the halt of another', async () => {
+test('the writes of one shard hide neither the outage nor the halt of another', () => {
   const timeline = new Timeline();
   const startMillis = performance.now();
   const write = (shard: number, millis: number, outcome: CallOutcome = { kind: 'answered', result: null }): void =>
     timeline.observe({ isWrite: true, startMillis, endMillis: startMillis + millis, outcome }, shard);
   for (const shard of [1, 2, 3]) write(shard, 0);
-  const recovery = async (): Promise<void> => {
-    write(3, 1, { kind: 'not-executed', why: 'HALTED' });
-    for (let millis = 100; millis <= 1000; millis += 100) write(1, millis);
-    write(1, 2000);
-    write(2, 2000);
-  };
-  const { longestGapMillis } = await timeline.during('kill', async () => '', recovery);
+  const closePhase = timeline.openPhase();
+  write(3, 1, { kind: 'not-executed', why: 'HALTED' });
+  for (let millis = 100; millis <= 1000; millis += 100) write(1, millis);
+  write(1, 2000);
+  write(2, 2000);
+  const { longestGapMillis } = closePhase();
   assert.equal(Math.round(longestGapMillis), 2000);
   assert.deepEqual(
     timeline.gaps.map(({ from, to }) => Math.round(to - from)),

@@ -6,7 +6,7 @@
  * other running cluster. Faults are injected only into the first two. This file checks the options, opens the target
  * and writes the report. The faults and the checks are in src/tools/stress.
  */
-import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
@@ -22,6 +22,7 @@ import { withOutcome } from '../../../tools/fleet/host.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
+import { describeCost } from '../../../tools/stress/fault-costs.ts';
 import {
   FAULT_NAMES,
   type FaultName,
@@ -30,27 +31,29 @@ import {
   whyUnsupported,
 } from '../../../tools/stress/faults.ts';
 import { healFleet, stressFleet } from '../../../tools/stress/fleet/fleet-target.ts';
+import { headlineOf } from '../../../tools/stress/headline.ts';
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
-import { storedReportOf, stressPage } from '../../../tools/stress/report-page.ts';
+import { writeReport } from '../../../tools/stress/report-page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
+import { describeHeadline, describeSentences, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortOnStopSignal } from '../../lifetime.ts';
+import { abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import { badOption, choice, choices, directoryPath, integer, type Settings, toggle } from '../../options/options.ts';
 import { dashed } from '../../options/settings.ts';
 import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
-import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
+import { formatCount, formatTable, note, print, progressLine, runProgress } from '../../output.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 
 const options = {
   seconds: integer({
-    description: 'Minimum duration; the run goes on until each fault has occurred once.',
-    defaultValue: 60,
+    description:
+      'How long the load and the faults go on; by default until each fault has come once, or 60 without faults.',
     minimum: 1,
     maximum: 86_400,
     unit: 'seconds',
@@ -123,9 +126,17 @@ async function makeEmpty(directory: string): Promise<void> {
     throw new ScriptoriumError('NOT_EMPTY', `${directory} is not empty; choose another directory with --out-dir`);
 }
 
-const lineOf = ({ name, description, startSeconds, endSeconds, longestGapMillis }: FaultRecord): string =>
-  `${formatClock(startSeconds)}–${formatClock(endSeconds)}  ${name}: ${description}; ` +
-  `longest gap between writes ${(longestGapMillis / 1000).toFixed(2)} s`;
+const describeFault = (fault: FaultRecord): string =>
+  `${formatClock(fault.startSeconds)}  ${fault.name}: ${fault.description}\n       ${describeCost(fault)}`;
+
+/** Formats the end of the output. The headline follows the details, so that it stays on the screen. */
+const describeResult = (result: StressResult, directory: string): string =>
+  paragraphs([
+    formatTable(Object.entries(result.stats).map(([what, count]) => [what, formatCount(count)])),
+    result.report,
+    describeHeadline(headlineOf(result)),
+    describeSentences([...result.drives.map((drive) => `On ${drive}.`), `See ${join(directory, 'report.html')}`]),
+  ]);
 
 /** Runs an `--experiment`, prints its result beside Jepsen's result for NATS, and returns the exit code. */
 async function experiment(
@@ -302,19 +313,11 @@ export const stress = defineCommand({
     await makeEmpty(directory);
     note(`seed ${seed}; results in ${directory}`);
     const signal = abortOnStopSignal();
-    const result = await runStress(await openTarget(settings, { fleet, seed, directory }, machine), {
-      seconds,
-      seed,
-      directory,
-      signal,
-      ...workloads,
-      ...(machine && { workloads: [(context) => openMachine(machine, context)] }),
-      onFault: (fault) => print(lineOf(fault)),
-      onWaiting: note,
-    });
+    outliveTerminal();
     // The command line that repeats this run, for the report.
     const again = [
-      `scriptorium stress --seed ${seed} --seconds ${seconds}`,
+      `scriptorium stress --seed ${seed}`,
+      ...(seconds === undefined ? [] : [`--seconds ${seconds}`]),
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
       ...(named.length === 0 ? [] : [`--workloads ${named.join()}`]),
       ...(['cluster', 'peers', 'secretFile', 'tls'] as const).flatMap((name) =>
@@ -327,19 +330,24 @@ export const stress = defineCommand({
       ...(settings.embedded ? ['--embedded'] : []),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');
-    await writeFile(join(directory, 'timeline.json'), `${JSON.stringify(storedReportOf(result, seed), null, 2)}\n`);
-    await writeFile(join(directory, 'report.html'), stressPage(result, seed, again));
-    print(
-      formatTable([
-        ['acknowledged writes', formatCount(result.calls.acknowledgedWrites)],
-        ['answered reads', formatCount(result.calls.answeredReads)],
-        ['calls with unknown outcome', formatCount(result.calls.unknown)],
-        ...Object.entries(result.stats).map(([what, count]) => [what, formatCount(count)]),
-        ['faults', formatCount(result.faults.length)],
-      ]),
-    );
-    if (result.report !== '') print(result.report);
-    print(result.verdict);
+    const progress = runProgress();
+    const save = (result: StressResult): Promise<void> => writeReport(directory, result, seed, again);
+    const result = await runStress(await openTarget(settings, { fleet, seed, directory }, machine), {
+      seconds,
+      seed,
+      directory,
+      signal,
+      ...workloads,
+      ...(machine && { workloads: [(context) => openMachine(machine, context)] }),
+      onDoubt: (doubt) => progress.note(`stress: ${doubt}`),
+      onProgress: progress.update,
+      onFault(fault) {
+        progress.end();
+        print(describeFault(fault));
+      },
+      save: (soFar) => save(soFar).catch(({ message }) => progress.note(`the report was not updated: ${message}`)),
+    }).finally(progress.end);
+    await save(result).finally(() => print(`\n${describeResult(result, directory)}\n${result.verdict}`));
     return EXIT_CODES[result.verdict];
   },
 });

@@ -157,7 +157,9 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
       context.names,
     );
     return {
-      ...(machine === null ? syntheticSubject(cluster) : machineSubject(machine, cluster, 'running cluster', context.note)),
+      ...(machine === null
+        ? syntheticSubject(cluster)
+        : machineSubject(machine, cluster, 'running cluster', context.note)),
       workload: workload ?? 'synthetic',
       isRunning: true,
       use,

@@ -13,7 +13,7 @@ import type { Fleet } from '../../fleet/fleet.ts';
 import { foreignData } from '../../fleet/foreign-data.ts';
 import { untilHealthy, workersOf } from '../../fleet/health.ts';
 import { quote } from '../../fleet/shell.ts';
-import { FAULT_NAMES, type FaultName, orderOf } from '../faults.ts';
+import { FAULT_NAMES, type FaultName } from '../faults.ts';
 import { Random } from '../random.ts';
 import type { Target } from '../target.ts';
 import { runOn, undoLeftovers } from './arming.ts';
@@ -21,7 +21,7 @@ import { FLEET_FAULTS, RECOVERY_MILLIS } from './faults.ts';
 import { type Inventory, obstacleOf, takeInventory, tool } from './inventory.ts';
 
 export interface FleetOptions {
-  /** Seeds the order of the faults and their random choices. */
+  /** Seeds the random choices of the faults. */
   readonly seed: number;
   /** The faults to inject. If the list is empty, the run uses all faults that the hosts support. */
   readonly faults: readonly FaultName[];
@@ -34,6 +34,9 @@ export interface FleetOptions {
 
 /** The programs that a host needs to undo a fault by itself, even if this process dies (arming.ts). */
 const ARMING = [tool('flock'), tool('setsid')];
+
+/** Roughly how long the hosts take to reboot and serve again. */
+const REBOOT_SECONDS = 45;
 
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>
   new ScriptoriumError(code, `${reason}; no fault was injected: ${remedy}`, { outcome: 'not-executed' });
@@ -116,24 +119,22 @@ export async function stressFleet(
   // A power loss has two variants that alternate: with and without frozen disks (`losePower` in faults.ts). List the
   // fault twice, so that both variants occur.
   if (faults.includes('power-loss')) faults.push('power-loss');
-  const next = orderOf(options.seed, faults);
   return {
     ...joined,
     workers: workersOf(fleet),
     verify: () => fleet.hosts[0]!.scriptorium(['verify', '--cluster', 'cluster.json']),
     healthy: () => untilHealthy(fleet, fleet.hosts[0]!, (_, text) => options.onWaiting(text)),
-    minFaults: faults.length,
-    async phase(timeline, served, isValid) {
-      const name = next();
-      // Let the checks of the previous phase finish first. Their reads would time out while the hosts reboot.
-      if (name === 'power-loss' && !(await isValid())) return null;
-      const random = new Random(options.seed + timeline.faults.length + 1);
-      const round = timeline.faults.filter((fault) => fault.name === name).length;
-      return await timeline.during(
-        name,
-        () => FLEET_FAULTS[name]!.strike({ fleet, contacts, inventories, random, round }),
-        () => untilCaughtUp(fleet, contacts).then(served),
-      );
+    hostNames: Object.fromEntries(fleet.hosts.map(({ address, name }) => [address, name])),
+    faults: {
+      names: faults,
+      typicalSeconds: { 'power-loss': REBOOT_SECONDS },
+      mayReboot: faults.includes('power-loss'),
+      inject(name, earlier) {
+        const random = new Random(options.seed + earlier.length + 1);
+        const round = earlier.filter((fault) => fault.name === name).length;
+        return FLEET_FAULTS[name]!.strike({ fleet, contacts, inventories, random, round });
+      },
+      caughtUp: () => untilCaughtUp(fleet, contacts),
     },
   };
 }

@@ -7,16 +7,16 @@ import { hash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { observe } from '../../../apps/testing/check/observe.ts';
 import { OUTCOME } from '../../../apps/typed/format/calls.ts';
-import { statsOf } from '../../../net/status/services.ts';
-import type { WorkerStatus } from '../../../net/status/status.ts';
-import { countTimers, describeErrors, isBug, type MachineErrors } from '../../machine/errors.ts';
 import { DIVERGED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { workerStatus } from '../../../net/rpc/status-queries.ts';
+import { statsOf } from '../../../net/status/services.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
 import { type CommittedSnapshot, committedCommands } from '../../../ops/operator/control/committed-commands.ts';
 import { findLeader } from '../../../ops/operator/control/members.ts';
 import { until } from '../../cluster/until.ts';
 import type { UserMachine } from '../../machine/calls.ts';
+import { countTimers, describeErrors, isBug, type MachineErrors } from '../../machine/errors.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import { SNAPSHOT_MARK } from '../releases.ts';
@@ -35,7 +35,8 @@ const POLL_MILLIS = 500;
  */
 const REPLIES_BETWEEN = 50;
 
-const statusesOf = ({ workers, access }: Servers) => Promise.all(workers.map((address) => workerStatus(address, access)));
+const statusesOf = ({ workers, access }: Servers) =>
+  Promise.all(workers.map((address) => workerStatus(address, access)));
 
 /**
  * Returns the recent digests (hashes) of the workers' states. A worker's status puts an 8-digit checksum and a space in

@@ -1,0 +1,119 @@
+/**
+ * Decides which fault of a stress run comes next, and how much time is left.
+ *
+ * Faults come in rounds, each in a random order. A fault cannot be cut short, because the cluster must be whole for the
+ * final checks. So a run with a time limit begins only a fault that is expected to end in time. A fault that has come
+ * before is expected to take as long again. Any other fault is expected to exceed its typical duration by the same factor
+ * as the faults so far.
+ */
+import { formatSpan } from '../../base/format.ts';
+import { sum } from '../../base/statistics.ts';
+import type { FaultName } from './faults.ts';
+import { Random } from './random.ts';
+
+/** Rough durations with the recovery, on a quiet host. */
+const SHORT_SECONDS = 4;
+const LONGER_SECONDS: { readonly [name in FaultName]?: number } = {
+  'archive-away': 8,
+  'exchange-addresses': 12,
+  'lossy-deploy': 20,
+  'replace-host': 20,
+  'sick-scribe': 12,
+  'snapshot-rot': 10,
+  'stale-list': 15,
+  copy: 15,
+  deploy: 10,
+  members: 8,
+  restart: 8,
+  scale: 20,
+  snapshot: 6,
+  wipe: 8,
+};
+/** A fault may begin if it is expected to end at most this long after the time limit. */
+const OVERTIME_SECONDS = 5;
+/** The duration of a run that has neither faults nor a time limit. */
+const WATCH_SECONDS = 60;
+
+export class Schedule {
+  /** The time limit. It is infinite if the run is one round. */
+  readonly seconds: number;
+  readonly #names: readonly FaultName[];
+  readonly #typical: typeof LONGER_SECONDS;
+  readonly #random: Random;
+  readonly #begun = new Set<FaultName>();
+  readonly #tookSeconds = new Map<FaultName, number>();
+  /** The faults of this round that have not begun. */
+  #left: FaultName[];
+  #round = 1;
+  #current: { readonly name: FaultName; readonly startSeconds: number } | null = null;
+
+  /** `typicalSeconds` has the faults that take longer on this target than on a local cluster. */
+  constructor(seed: number, names: readonly FaultName[], seconds?: number, typicalSeconds: typeof LONGER_SECONDS = {}) {
+    this.seconds = seconds ?? (names.length === 0 ? WATCH_SECONDS : Infinity);
+    this.#names = names;
+    this.#left = [...names];
+    this.#random = new Random(seed);
+    this.#typical = { ...LONGER_SECONDS, ...typicalSeconds };
+  }
+
+  /** The faults that have never begun. */
+  get missed(): FaultName[] {
+    return [...new Set(this.#names)].filter((name) => !this.#begun.has(name));
+  }
+
+  /** The fault that has begun and not ended. */
+  get current(): FaultName | null {
+    return this.#current?.name ?? null;
+  }
+
+  isOver(nowSeconds: number): boolean {
+    return this.seconds === Infinity ? this.#left.length === 0 : nowSeconds >= this.seconds;
+  }
+
+  /** Chooses the next fault. Returns null if no fault fits into the time that is left. */
+  begin(nowSeconds: number): FaultName | null {
+    const fits = (name: FaultName): boolean => nowSeconds + this.#expected(name) <= this.seconds + OVERTIME_SECONDS;
+    if (!this.#names.some(fits)) return null;
+    if (!this.#left.some(fits)) {
+      this.#left = [...this.#names];
+      this.#round += 1;
+    }
+    const fitting = this.#left.filter(fits);
+    const name = fitting[this.#random.integer(0, fitting.length)]!;
+    this.#left.splice(this.#left.indexOf(name), 1);
+    this.#begun.add(name);
+    this.#current = { name, startSeconds: nowSeconds };
+    return name;
+  }
+
+  /** Notes that the cluster has recovered from the current fault. */
+  end(nowSeconds: number): void {
+    if (this.#current !== null) this.#tookSeconds.set(this.#current.name, nowSeconds - this.#current.startSeconds);
+    this.#current = null;
+  }
+
+  /** Returns a text such as `fault 3 of 22: kill; 2 min 10 s left`. */
+  describe(nowSeconds: number): string {
+    const left = this.#timeLeft(nowSeconds);
+    if (this.#current === null) return `no fault now; ${left}`;
+    const round = this.#round > 1 ? `round ${this.#round}, ` : '';
+    const { length } = this.#names;
+    return `${round}fault ${length - this.#left.length} of ${length}: ${this.#current.name}; ${left}`;
+  }
+
+  #timeLeft(nowSeconds: number): string {
+    const span = (seconds: number): string => formatSpan(1000 * Math.max(1, Math.round(seconds)));
+    if (nowSeconds > this.seconds) return `${span(nowSeconds - this.seconds)} over time`;
+    if (this.seconds !== Infinity) return `${span(this.seconds - nowSeconds)} left`;
+    const current = this.#current;
+    const rest = current === null ? 0 : Math.max(0, current.startSeconds + this.#expected(current.name) - nowSeconds);
+    return `about ${span(rest + sum(this.#left.map((name) => this.#expected(name))))} left`;
+  }
+
+  #expected(name: FaultName): number {
+    const typical = (fault: FaultName): number => this.#typical[fault] ?? SHORT_SECONDS;
+    const took = this.#tookSeconds;
+    const factor = took.size === 0 ? 1 : sum([...took.values()]) / sum([...took.keys()].map(typical));
+    return took.get(name) ?? factor * typical(name);
+  }
+}
