@@ -39,6 +39,9 @@ export interface FormatOptions {
   readonly hardState?: { readonly sublog: number; readonly term: number };
 }
 
+/** The limits that the native journal uses if `WriteOptions` leave them out. */
+export const DEFAULT_BLOCK_LIMITS = { maxBlockBytes: 1 << 20, blocksInFlight: 4 };
+
 /** Options for writing blocks to the disk and caching them in memory. One block holds one group commit. */
 export interface WriteOptions {
   /**

@@ -23,30 +23,38 @@ describe('tune', () => {
   test('tune reports its measurements and its choice, and removes its cluster', async () => {
     const files = ['tune.html', 'tune.json'].map((name) => join(folder, name));
     const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--out', files[1]!];
-    const stdout = await succeed(...common, '--seconds', '3', '--target', 'p99<60s', ...where);
-    assert.match(stdout, /^→ +[\d,]+ +[\d,]+ +[\d,]+\/s +[\d.]+ [µm]?s +[\d.]+ [µm]?s$/m);
-    assert.match(stdout, /^Best here: queue depth [\d,]+ with [\d,]+ commands? per call\./m);
-    assert.match(stdout, /^Queue depth [\d,]+: /m);
-    assert.match(stdout, /^[\d,]+ commands? per call: /m);
-    assert.match(stdout, /^(?:Keep|Set|It cannot be told).* the defaults/m);
+    const stdout = await succeed(...common, '--seconds', '3', '--target', 'p99<60s', '--details', ...where);
+    assert.match(stdout, /^Best load +batch \d+, queue depth [\d,]+/m);
+    assert.match(stdout, /^Latency, p99 +[\d.]+ [µm]?s\W+[\d,]+ samples?/m);
+    assert.match(stdout, /^\d+ +[\d,]+ +[\d,]+ +[\d.]+ [µm]?s +[\d,]+ +← best$/m);
+    assert.match(stdout, /^Settings +(?:Keep|Set|No clear gain)/m);
     assert.doesNotMatch(stdout, /nearer/);
     assert.match(stdout, /await client\.propose/);
     const report = JSON.parse(readFileSync(files[1]!, 'utf8'));
-    assert.equal(report.schema, 3);
+    assert.equal(report.schema, 4);
+    assert.deepEqual([report.defaults.maxBatchesInFlight, report.defaults.maxBlockBytes], [32, 1_048_576]);
     assert.ok(report.points.some((point: object) => isDeepStrictEqual(point, report.choice.point)));
-    assert.equal(stdout.includes(`What limits this load: ${report.limit?.what}`), report.limit !== null);
+    assert.equal(/^(The l|L)imit /m.test(stdout), report.limit !== null);
     assert.ok(report.settings.length > 0);
-    assert.match(readFileSync(files[0]!, 'utf8'), /<li>Best here: /);
+    assert.match(readFileSync(files[0]!, 'utf8'), /<li>Queue depth [\d,]+: .*<li>[\d,]+ commands? per call: /s);
     assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
   });
 
   test('tune reports the best load so far when it receives SIGINT', async () => {
     const file = join(folder, 'tune.json');
-    const later = /round 1: (?!queue depth 1, 1 per call)/; // The first load has been measured when another one begins.
-    const { code, stdout } = await interrupted(later, ...common, '--seconds', '60', '--journal', '--out', file);
+    const { code, stdout } = await interrupted(
+      /best so far/,
+      ...common,
+      '--seconds',
+      '60',
+      '--journal',
+      '--details',
+      '--out',
+      file,
+    );
     assert.equal(code, 1);
-    assert.match(stdout, /^The measurement ended before everything was tried\./m);
-    assert.match(stdout, /^Best here: queue depth [\d,]+ with [\d,]+ entr(?:y|ies) per call\./m);
+    assert.match(stdout, /The measurement ended before everything was tried\./m);
+    assert.match(stdout, /^Best load .* entr(?:y|ies) per call/m);
     assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
   });
 });
@@ -55,7 +63,16 @@ const machine = fileURLToPath(new URL('../tools/tune/tickets.js', import.meta.ur
 
 test('tune on a running typed machine changes no setting and prints client code that runs', () =>
   Cluster.with({ scribes: 1, workers: 1, machine }, async (cluster) => {
-    const stdout = await operate(cluster, 'tune', '--seconds', '3', '--machine', machine, '--allow-random-commands');
+    const stdout = await operate(
+      cluster,
+      'tune',
+      '--seconds',
+      '3',
+      '--machine',
+      machine,
+      '--allow-random-commands',
+      '--details',
+    );
     assert.doesNotMatch(stdout, /propose|--batch|nearer/);
     for (const { address } of [...cluster.workers, ...cluster.scribes]) {
       const { override, kept } = await askStatus(address, ANYBODY);

@@ -9,10 +9,11 @@
  * A doubt is a sentence that tells the user why a result may be wrong.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { formatShare } from '../../base/format.ts';
-import { sum } from '../../base/statistics.ts';
+import { formatCounted, formatShare } from '../../base/format.ts';
+import { median, sum } from '../../base/statistics.ts';
 import type { ProcessTimes } from '../../net/status/threads.ts';
 import { processTree } from './cpu.ts';
+import type { Latencies, Percentile } from './latencies.ts';
 import type { MeasuredSystem } from './subject.ts';
 import type { Reading } from './utilization.ts';
 
@@ -166,8 +167,20 @@ export const isSurge = (share: number, usual: number): boolean => share > usual 
 export const isRepeatable = (range: readonly [number, number] | null): boolean =>
   range !== null && range[1] < AGREEING * range[0];
 
-/** Returns a doubt if the throughput varied too much. `spread` is a share of the median throughput. */
-export const doubtsAboutRounds = (spread: number): string[] =>
-  spread > SPREAD
-    ? [`The throughput differed by ${formatShare(spread)} from round to round, so take the choice as a rough one.`]
+/** Returns a doubt if the throughputs of several rounds of one load typically deviate too much from their median. */
+export function doubtsAboutRounds(throughputs: readonly number[]): string[] {
+  const middle = median(throughputs);
+  if (!middle) return [];
+  const spread = median(throughputs.map((throughput) => Math.abs(throughput - middle)))! / middle;
+  if (spread <= SPREAD) return [];
+  return [`The throughput varied by ${formatShare(spread)} from round to round, so another run may choose otherwise.`];
+}
+
+/** With fewer samples than these, a percentile is just the slowest call. */
+const MIN_SAMPLES: Record<Percentile, number> = { p50: 2, p90: 10, p99: 100, p999: 1000, p9999: 10_000, max: 1 };
+
+/** Returns a doubt if there are too few samples for the percentile on which a result rests. */
+export const doubtsAboutSamples = ({ count }: Latencies, percentile: Percentile): string[] =>
+  count < MIN_SAMPLES[percentile]
+    ? [`The latency rests on only ${formatCounted(count, 'sample')}, too few for its percentile. Give more --seconds.`]
     : [];

@@ -1,14 +1,18 @@
-/** Turns the report of `scriptorium tune` into sentences for the user, and into code and settings to paste. */
+/** Turns the report of `scriptorium tune` into headline results and sentences, and into code and settings to paste. */
 
-import { formatCount, formatMicros, formatShare } from '../../base/format.ts';
+import { formatCount, formatCounted, formatMicros, formatShare, formatSize, formatSpeed } from '../../base/format.ts';
+import { type Headline, phraseTile, type Tile } from '../../ops/web/report-page.ts';
+import { limitTile } from '../bench/summary.ts';
 import { freshSegmentsOf } from '../load/hardware.ts';
-import { doubtsAbout, doubtsAboutRounds } from '../load/noise.ts';
-import { keeps } from './goal.ts';
-import { chooseLoad, type Load, type Point, WORTH } from './load-choice.ts';
-import { ownerOf, type Setting } from './settings.ts';
+import { doubtsAbout, doubtsAboutRounds, doubtsAboutSamples } from '../load/noise.ts';
+import { keeps, percentileName, percentileOf } from './goal.ts';
+import { chooseLoad, type Point, WORTH } from './load-choice.ts';
+import { keyOf, ownerOf, type Setting } from './settings.ts';
 import { isMachine, type TuneReport } from './tune.ts';
 
 const WITHOUT_MACHINE = 'This load ran without a state machine. Yours will add time; use --machine to include it.';
+
+const lacksMachine = (report: TuneReport): boolean => report.workload !== 'journal' && !isMachine(report);
 
 const depthInWords = (number: number): string => `queue depth ${formatCount(number)}`;
 
@@ -16,8 +20,12 @@ const depthInWords = (number: number): string => `queue depth ${formatCount(numb
 export const unitOf = ({ workload }: TuneReport, number = 2): string =>
   (workload === 'journal' ? ['entry', 'entries'] : ['command', 'commands'])[number === 1 ? 0 : 1]!;
 
-export const settingInWords = (setting: Setting | null): string =>
-  setting === null ? 'defaults' : `${setting.option} ${setting.value}`;
+/** Names an option as the user must write it: as a flag of a server, or as an option of `DurableLog.open`. */
+export const optionName = ({ workload }: TuneReport, option: Setting['option']): string =>
+  workload === 'journal' ? option : `--${keyOf(option)}`;
+
+export const defaultOf = ({ defaults }: TuneReport, option: Setting['option']): string =>
+  String(defaults[option] ?? 'adaptive');
 
 /** Explains the chosen number of calls in flight, by comparing it with half and twice as many. */
 function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): string {
@@ -61,19 +69,21 @@ function whyThisManyPerCall(report: TuneReport): string {
  * Returns the conclusion about the servers' settings, for both the terminal output and the HTML report. In the result,
  * `advised` is the setting that the user should configure, or null if there is none.
  */
-export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
+function verdictOf(report: TuneReport) {
+  const { abRun, applied, isRunning, goal } = report;
   const kind = applied?.kind ?? abRun?.verdict.kind ?? 'unmeasured';
   const setting = abRun?.setting ?? null;
-  const other = settingInWords(setting);
-  const defaults = isRunning ? 'the settings of the servers' : 'the defaults';
+  const other = setting && `${optionName(report, setting.option)} ${setting.value}`;
+  const before = setting && `${isRunning ? 'the value' : 'the default'} ${defaultOf(report, setting.option)}`;
+  const defaults = isRunning ? 'the current settings' : 'the defaults';
   const ratio = applied?.ratio ?? abRun?.verdict.ratio.median ?? 1;
   const gives = `${formatShare(Math.abs(ratio - 1))} ${ratio < 1 ? 'less' : 'more'} throughput`;
-  const again = `measured again, it gave ${gives}`;
+  const again = `measured again, it gave ${gives} than ${before}`;
   const text = {
-    unmeasured: `The measurement ended before ${defaults} were compared with others.`,
-    unsure: `It cannot be told if ${other} beats ${defaults}: the rounds differ too much. Give more --seconds.`,
+    unmeasured: `Not compared: the measurement ended before ${defaults} were compared with others.`,
+    unsure: `No clear gain: the rounds vary too much to show that ${other} beats ${before}. Change nothing, or give more --seconds.`,
     level: `Keep ${defaults}: no other setting gains over ${formatShare(WORTH)} near this load${goal ? ` within ${goal.text}` : ''}.`,
-    behind: `Set ${other}: it gives ${gives} than ${defaults}.${isRunning ? ' tune --apply would set it.' : ''}`,
+    behind: `Set ${other}: it gives ${gives} than ${before}.${isRunning ? ' tune --apply would set it.' : ''}`,
     kept: `Applied ${other}: ${again}. A server loses it when it restarts, unless it is in its settings file. tune --undo takes it back.`,
     stored: `Applied ${other}: ${again}. It is in the fleet's settings.toml, and outlasts restarts. tune --undo takes it back.`,
     worse: `Went back from ${other} to ${defaults}: ${again}${ratio < 1 ? '' : `, but missed ${goal?.text}`}.`,
@@ -84,31 +94,64 @@ export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
   return { text, isSure, advised: kind === 'behind' || kind === 'kept' ? setting : null };
 }
 
-export function warningsOf({ noise, spread, isComplete, choice, goal, absences }: TuneReport) {
-  const found = [...doubtsAbout(noise), ...absences];
-  if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
-  if (!choice.isKept) found.push(`No load meets ${goal?.text}. The chosen one has the lowest latency.`);
-  return [...found, ...doubtsAboutRounds(spread)];
-}
-
-export const loadInWords = (report: TuneReport, { queueDepth, batch }: Load): string =>
-  `${depthInWords(queueDepth)} with ${formatCount(batch)} ${unitOf(report, batch)} per call`;
-
-export function summaryOf(report: TuneReport): readonly string[] {
-  const { point, isKept } = report.choice;
-  const { limit } = report;
-  const { p50, p99 } = point.latencyMicros;
-  const gives = `${formatCount(point.throughput)} ${unitOf(report)}/s, p50 ${formatMicros(p50)}, p99 ${formatMicros(p99)}`;
+/** Returns the reasons not to trust the chosen load. */
+function doubtsOf({ noise, rounds, isComplete, choice, goal, absences }: TuneReport): string[] {
   return [
-    ...warningsOf(report),
-    ...freshSegmentsOf(report.hardware),
-    `Best here: ${loadInWords(report, point)}. ${report.abRun?.verdict.kind === 'behind' ? 'Before any change, that' : 'That'} gives ${gives}.`,
-    ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
-    ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
-    verdictOf(report).text,
-    ...(report.workload === 'journal' || isMachine(report) ? [] : [WITHOUT_MACHINE]),
+    ...doubtsAbout(noise),
+    ...absences,
+    ...(isComplete ? [] : ['The measurement ended before everything was tried. Give more --seconds.']),
+    ...doubtsAboutRounds(rounds),
+    ...doubtsAboutSamples(choice.point.latencyMicros, percentileOf(goal)),
   ];
 }
+
+function verdictTile(report: TuneReport): Tile {
+  const { goal, choice } = report;
+  const label = 'Verdict';
+  if (!choice.isKept) return { label, value: '✗ Target missed', note: `no load meets ${goal?.text}`, health: 'bad' };
+  const note = goal === null ? 'at any latency, since no --target was given' : `the best load meets ${goal.text}`;
+  if (doubtsOf(report).length > 0) return { label, value: '! In doubt', note, health: 'warning' };
+  return { label, value: goal === null ? '✓ Best found' : '✓ Target met', note, health: 'good' };
+}
+
+/** Returns the doubts and the main results, for both the terminal and the page. */
+export function headlineOf(report: TuneReport): Headline {
+  const { goal, limit, abRun, choice } = report;
+  const { batch, queueDepth, throughput, latencyMicros } = choice.point;
+  const { text, isSure } = verdictOf(report);
+  const when = abRun?.verdict.kind === 'behind' ? ', before any change of settings' : '';
+  const other = percentileOf(goal) === 'p50' ? 'p99' : 'p50';
+  const tiles: Tile[] = [
+    verdictTile(report),
+    {
+      label: choice.isKept ? 'Best load' : 'Nearest load',
+      value: `batch ${formatCount(batch)}, ${depthInWords(queueDepth)}`,
+      note: `${formatCount(batch)} ${unitOf(report, batch)} per call`,
+    },
+    {
+      label: 'Throughput',
+      value: `${formatCount(throughput)}/s`,
+      note: `${unitOf(report)} of ${formatSize(report.blockSize)}, ${formatSpeed(throughput * report.blockSize)}${lacksMachine(report) ? ', no state machine' : ''}${when}`,
+    },
+    {
+      label: `Latency, ${percentileName(goal)}`,
+      value: formatMicros(latencyMicros[percentileOf(goal)]),
+      note: `${formatCounted(latencyMicros.count, 'sample')}, ${other} ${formatMicros(latencyMicros[other])}`,
+    },
+    { ...phraseTile('Settings', text), ...(!isSure && { health: 'warning' }) },
+  ];
+  return { warnings: doubtsOf(report), tiles, ...(limit !== null && { limit: limitTile(limit) }) };
+}
+
+/** Says in which ways a real load may differ from the measured load. */
+export const caveatsOf = (report: TuneReport): string[] => [
+  ...freshSegmentsOf(report.hardware),
+  ...(lacksMachine(report) ? [WITHOUT_MACHINE] : []),
+];
+
+/** Says why the chosen load is better than its neighbours. */
+export const reasonsOf = (report: TuneReport): string[] =>
+  report.choice.isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : [];
 
 const TYPED_START = `import { isRefusal, machineClient } from 'scriptorium/machine';
 const { commands } = machineClient(client); // next() gives your next { name, input }, or null
@@ -143,5 +186,5 @@ export function settingsFileOf(report: TuneReport): string | null {
   if (advised === null || report.workload === 'journal') return null;
   return `# For the settings file of the servers (--config), which they read when they start.
 [${ownerOf(advised)}]
-${advised.option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)} = ${advised.value}`;
+${keyOf(advised.option)} = ${advised.value}`;
 }

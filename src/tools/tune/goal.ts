@@ -29,3 +29,8 @@ export function parseGoal(text: string): Goal | undefined {
 /** Returns whether these latencies meet the goal. */
 export const keeps = (goal: Goal, latencies: Latencies): boolean =>
   goal === null || latencies[goal.percentile] < goal.belowMicros;
+
+/** Returns the percentile by which loads are compared and shown: that of the goal, and otherwise the p99. */
+export const percentileOf = (goal: Goal): Percentile => goal?.percentile ?? 'p99';
+
+export const percentileName = (goal: Goal): string => percentileOf(goal).replace('p999', 'p99.9');

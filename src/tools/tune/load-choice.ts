@@ -3,7 +3,7 @@
  * of commands per call. The goal is the user's latency limit. `keeps`, `kept` and `isKept` refer to meeting that goal.
  */
 import type { Latencies, Percentile } from '../load/latencies.ts';
-import { type Goal, keeps } from './goal.ts';
+import { type Goal, keeps, percentileOf } from './goal.ts';
 
 export interface Load {
   /** Calls in flight. */
@@ -12,12 +12,14 @@ export interface Load {
   readonly batch: number;
 }
 
-/** A load, and the medians of what was measured with it. */
+/** A load, and what was measured with it. */
 export interface Point extends Load {
-  /** Commands per second. */
+  /** Commands per second, as the median of all windows. */
   readonly throughput: number;
-  /** Microseconds from call to answer. */
+  /** Microseconds from call to answer, over the calls of all windows. */
   readonly latencyMicros: Latencies;
+  /** The latencies of the one window with the lowest p99. */
+  readonly calmestMicros: Latencies;
 }
 
 export interface LoadChoice {
@@ -53,21 +55,24 @@ export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | n
     );
     return { point: point ?? best, best, isKept: true };
   }
-  const point = minBy(points, ({ latencyMicros }) => latencyMicros[goal?.percentile ?? 'p50']);
+  const point = minBy(points, ({ latencyMicros }) => latencyMicros[percentileOf(goal)]);
   return point === undefined ? null : { point, best: point, isKept: false };
 }
 
 /** The first, short measurements of a load may be off by this share. */
 const FIRST_TOLERANCE = 0.25;
 
-/** Returns the loads that are close enough to the best that they might win when measured again. */
+/**
+ * Returns the loads that are close enough to the best that they might win when measured again. One stall spoils the
+ * percentiles of a few short windows, so a load qualifies by the latencies of its calmest window.
+ */
 export function contendersOf(points: readonly Point[], goal: Goal): readonly Point[] {
   const choice = chooseLoad(points, goal);
   if (choice === null) return [];
   const loose = goal && { ...goal, belowMicros: goal.belowMicros * (1 + FIRST_TOLERANCE) };
   const minThroughput = (1 - FIRST_TOLERANCE) * choice.best.throughput;
   return points.filter(
-    (point) => point === choice.point || (keeps(loose, point.latencyMicros) && point.throughput >= minThroughput),
+    (point) => point === choice.point || (keeps(loose, point.calmestMicros) && point.throughput >= minThroughput),
   );
 }
 

@@ -32,6 +32,10 @@ export const SETTINGS = [
 export const ownerOf = ({ option }: Setting): 'worker' | 'scribe' =>
   option.startsWith('maxBatch') ? 'worker' : 'scribe';
 
+/** Returns the key of an option in a settings file, which is also its flag without the leading dashes. */
+export const keyOf = (option: Setting['option']): string =>
+  option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+
 export const asOptions = (setting: Setting | null): Settings =>
   setting === null ? {} : { [setting.option]: setting.value };
 
@@ -55,7 +59,11 @@ export async function serversOf(contacts: Contacts, mustKeep: boolean) {
   const all = asked.flatMap((server) =>
     server.status ? { ...server, role: scribeIn(server) ? 'scribe' : 'worker' } : [],
   );
+  const lasting = asked.map((server) => server.status?.override?.configured ?? server.status?.settings);
+  // Where the servers differ, the leader speaks for the workers, and the first scribe that answers for the scribes.
+  const defaults: Settings = { ...lasting[0], ...lasting[asked.findIndex(scribeIn)] };
   return {
+    defaults,
     /**
      * Applies a setting until its lease ends, in place of any earlier test setting. If `setting` is null, this only
      * removes the earlier test setting.

@@ -1,11 +1,5 @@
-/** Statistics for `scriptorium tune`: the spread of measurements, and a confidence interval for their median. */
+/** Statistics for `scriptorium tune`: a confidence interval for the median of measurements. */
 import { median } from '../../base/statistics.ts';
-
-/** Returns the median absolute deviation of the values, divided by their median. Returns 0 for an empty list. */
-export function spread(values: readonly number[]): number {
-  const middle = median(values);
-  return middle === null ? 0 : median(values.map((value) => Math.abs(value - middle)))! / middle;
-}
 
 export interface Range {
   readonly median: number;

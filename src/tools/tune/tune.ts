@@ -14,13 +14,14 @@
  * report.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
+import { formatCount } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
+import type { Settings } from '../../wire/client-protocol.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import type { Limit } from '../bench/limit.ts';
 import { failedCalls, measureTarget } from '../bench/report.ts';
-import { startCpuMeter } from '../load/cpu.ts';
 import { type Hardware, lastOfQuorum } from '../load/hardware.ts';
-import type { Percentile } from '../load/latencies.ts';
+import { countsOf, LatencyHistogram } from '../load/latencies.ts';
 import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
 import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
@@ -38,9 +39,9 @@ import {
   WORTH,
 } from './load-choice.ts';
 import { LEASE_MILLIS, ownerOf, SETTINGS, type Setting } from './settings.ts';
-import { type Range, rangeOfMedian, spread } from './statistics.ts';
+import { type Range, rangeOfMedian } from './statistics.ts';
 
-const TUNE_SCHEMA = 3;
+const TUNE_SCHEMA = 4;
 
 /** A system under test whose settings can be changed between measurements. */
 export interface Tunable extends Subject {
@@ -51,6 +52,8 @@ export interface Tunable extends Subject {
   readonly workload: 'journal' | 'append' | 'synthetic' | 'typed' | 'bytes';
   /** Whether this is a cluster that was already running. Its current settings then count as the defaults. */
   readonly isRunning: boolean;
+  /** The settings in force before the tuning. `maxBatchBytes` is absent if the leader adapts it to the load. */
+  readonly defaults: Settings;
   /** Applies this setting for the next window, and resets all other options to their defaults. */
   use(setting: Setting | null): Promise<void>;
 }
@@ -125,7 +128,7 @@ interface Applied {
   readonly ratio: number | null;
 }
 
-export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
+export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning' | 'defaults'> {
   readonly schema: number;
   /** The latency goal. Null means that the tuning sought the highest throughput at any latency. */
   readonly goal: Goal;
@@ -146,8 +149,8 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly absences: readonly string[];
   /** What other programs and hypervisors took from each host during the tuning. */
   readonly noise: readonly HostNoise[];
-  /** How much the throughput of the chosen load varied from round to round, as a share of its median. */
-  readonly spread: number;
+  /** The throughput of the chosen load in each round. */
+  readonly rounds: readonly number[];
   /** False if time ran out before everything was measured once, or if the user ended the measurement. */
   readonly isComplete: boolean;
   readonly environment: Environment;
@@ -201,61 +204,32 @@ export function loadsFor(blockSize: number, batches = BATCHES): readonly Load[] 
   return loads;
 }
 
-interface Window {
-  readonly recorded: Recorded;
-  /** The share of the processors' time that other programs used during this window. */
-  readonly othersShare: number;
-}
-
-/** Collects the windows in which one load was measured with one setting, and computes their medians. */
+/** Collects the windows in which one load was measured with one setting. */
 class Series {
   readonly load: Load;
   /** Null stands for the default settings. */
   readonly setting: Setting | null;
-  readonly #windows: Window[] = [];
+  /** The throughput of each window, in order. A window with a failed call counts as 0. */
+  readonly throughputs: number[] = [];
+  /** The result so far. Null until a window has had answers and no failure. */
+  point: Point | null = null;
+  /** The calls of all windows. A median of the windows' percentiles would hide a stall that hits only some windows. */
+  readonly #latencies = new LatencyHistogram();
 
   constructor(load: Load, setting: Setting | null = null) {
     this.load = load;
     this.setting = setting;
   }
 
-  add(recorded: Recorded, othersShare: number): void {
-    this.#windows.push({ recorded, othersShare });
-  }
-
-  /** The throughput of each window, in order. A window with a failed call counts as 0. */
-  get throughputs(): readonly number[] {
-    return this.#windows.map(({ recorded }) => (failedCalls(recorded) === 0 ? recorded.throughput : 0));
-  }
-
-  /** The median throughput and latencies of the least disturbed windows (`#counting`). Null if there are none. */
-  get point(): Point | null {
-    const counting = this.#counting;
-    if (counting.length === 0) return null;
-    const middle = (percentile: Percentile): number =>
-      median(counting.map(({ latencyMicros }) => latencyMicros[percentile]))!;
-    return {
-      ...this.load,
-      throughput: median(counting.map(({ throughput }) => throughput))!,
-      latencyMicros: {
-        count: counting.reduce((total, { latencyMicros }) => total + latencyMicros.count, 0),
-        p50: middle('p50'),
-        p90: middle('p90'),
-        p99: middle('p99'),
-        p999: middle('p999'),
-        p9999: middle('p9999'),
-        max: middle('max'),
-      },
-    };
-  }
-
-  /** Of the windows without failures, the half in which other programs used the least processor time. */
-  get #counting(): readonly Recorded[] {
-    const good = this.#windows.filter(({ recorded }) => recorded.acknowledged > 0 && failedCalls(recorded) === 0);
-    return good
-      .toSorted((left, right) => left.othersShare - right.othersShare)
-      .slice(0, Math.ceil(good.length / 2))
-      .map(({ recorded }) => recorded);
+  add(recorded: Recorded): void {
+    const { latencyMicros, histogram } = recorded;
+    this.throughputs.push(failedCalls(recorded) === 0 ? recorded.throughput : 0);
+    for (const { micros, count } of countsOf(histogram)) this.#latencies.record(micros / 1000, count);
+    const throughput = median(this.throughputs.filter((it) => it > 0));
+    if (throughput === null) return;
+    const calmest = this.point?.calmestMicros ?? latencyMicros;
+    const calmestMicros = this.throughputs.at(-1)! > 0 && latencyMicros.p99 < calmest.p99 ? latencyMicros : calmest;
+    this.point = { ...this.load, throughput, latencyMicros: this.#latencies.summary(), calmestMicros };
   }
 }
 
@@ -268,6 +242,8 @@ export class Tuning {
   readonly #readings: (readonly Reading[])[] = [];
   readonly #noise: NoiseWatch;
   #start = performance.now();
+  /** Says what the tuning is doing now, for the line of progress. */
+  #step = (): string => 'warming up';
   #lastProgressSecond = -1;
   #shortestWindow = SHORTEST_WINDOW_SECONDS;
   /** False if a step ended before it had measured each of its candidates once. */
@@ -288,11 +264,14 @@ export class Tuning {
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
     this.#start = performance.now();
-    this.#reportProgress('warming up');
     await this.#measure(new Series({ queueDepth: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
     const loads = loadsFor(blockSize, isMachine(subject) ? [1] : BATCHES);
     const sweep = loads.map((load) => new Series(load));
     const swept = (): readonly Point[] => pointsOf(sweep);
+    this.#step = () => {
+      const best = chooseLoad(swept(), goal);
+      return `trying batch sizes and queue depths${best?.isKept ? `, best so far ${formatCount(best.point.throughput)}/s` : ''}`;
+    };
     await this.#takeTurns(sweep, SWEEP_UNTIL, ({ load, point }) => {
       // Measure each load with `batch` 1 at least once, so that the report has the whole curve for that batch size.
       const isNew = load.batch === 1 && point === null;
@@ -303,6 +282,7 @@ export class Tuning {
     const again = loads.map((load) => new Series(load));
     const isContender = ({ load }: Series): boolean =>
       contendersOf(latestPoints(swept(), again), goal).some((point) => isSameLoad(point, load));
+    this.#step = () => 'measuring the best loads again';
     if (swept().length > 0) await this.#takeTurns(again, CONTENDERS_UNTIL, isContender);
     const points = latestPoints(swept(), again);
     const isMeasuredAgain = (point: Point): boolean =>
@@ -313,7 +293,10 @@ export class Tuning {
     );
     if (choice === null && this.#failed.signal.aborted) throw this.#failed.signal.reason;
     if (choice === null)
-      throw new ScriptoriumError('ABORTED', 'the tuning ended before anything was measured, so there is no report');
+      throw new ScriptoriumError(
+        'ABORTED',
+        'the tuning ended before any load had run without failed calls, so there is no report',
+      );
     // The chosen load has just enough calls in flight to saturate the servers with their default settings. A better
     // setting could not show its gain at that load. So compare the settings with twice as many calls in flight, if that
     // load still meets the goal.
@@ -324,16 +307,18 @@ export class Tuning {
     const { settings, abRun } = await this.#compareSettings(tried);
     const applied = abRun?.verdict.kind === 'behind' ? await this.apply(tried, abRun.setting) : null;
     const isBetter = ['behind', 'kept'].includes(applied?.kind ?? abRun?.verdict.kind ?? '');
+    const chosen = isBetter ? tried : choice.point;
     const last = await this.#noise.sample();
     const used = this.#readings.map((before) => utilizationBetween(before, last));
     return {
       schema: TUNE_SCHEMA,
       workload: subject.workload,
       isRunning: subject.isRunning,
+      defaults: subject.defaults,
       goal,
       blockSize,
       points,
-      choice: isBetter ? { ...choice, point: tried } : choice,
+      choice: { ...choice, point: chosen },
       limit,
       hardware,
       absences: absencesIn(hardware, used),
@@ -341,7 +326,7 @@ export class Tuning {
       abRun,
       applied,
       noise: this.#noise.found,
-      spread: spread(again.find(({ load }) => isSameLoad(load, choice.point))?.throughputs ?? []),
+      rounds: [...again, ...sweep].find(({ point }) => point === chosen)!.throughputs,
       isComplete: this.#isComplete,
       environment,
     };
@@ -355,9 +340,9 @@ export class Tuning {
    * LEASE_MILLIS. Only a call of `keep` applies the setting without an expiry.
    */
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
-    const { keep, onProgress } = this.#options;
+    const { keep } = this.#options;
     if (keep === undefined) return null;
-    onProgress(`applying ${setting.option} ${setting.value}, and measuring again`);
+    this.#step = () => 'measuring the best setting once more before it is applied';
     const { ratios, isUsable } = await this.#pairs(load, setting, 1 + APPLY_PART);
     const ratio = median(ratios);
     if (this.#signal.aborted || ratio === null) return { kind: 'unconfirmed', ratio };
@@ -408,13 +393,16 @@ export class Tuning {
   /** Measures every setting briefly, and then compares the best one with the defaults in pairs of windows. */
   async #compareSettings(load: Load): Promise<Pick<TuneReport, 'settings' | 'abRun'>> {
     const defaults = new Series(load);
-    const own = SETTINGS.filter((it) => this.#options.subject.workload !== 'journal' || ownerOf(it) === 'scribe');
-    const fixed = own.map((setting) => new Series(load, setting));
+    const { subject } = this.#options;
+    const own = SETTINGS.filter((it) => subject.workload !== 'journal' || ownerOf(it) === 'scribe');
+    const fixed = own.filter((it) => it.value !== subject.defaults[it.option]).map((it) => new Series(load, it));
+    this.#step = () => 'trying other settings';
     await this.#takeTurns([defaults, ...fixed], SETTINGS_UNTIL, () => true, 1);
     const settings = [defaults, ...fixed].flatMap(({ setting, point }) => (point === null ? [] : [{ setting, point }]));
     const throughput = (it: Series): number => (this.#isUsable(it, defaults) ? it.point!.throughput : 0);
     const setting = fixed.toSorted((left, right) => throughput(right) - throughput(left))[0]!.setting!;
     if (this.#signal.aborted) return { settings, abRun: null };
+    this.#step = () => 'measuring the best setting again';
     const { ratios, isUsable } = await this.#pairs(load, setting, 1);
     const verdict = verdictOf(ratios);
     // A gain in throughput does not count if the setting misses the latency goal.
@@ -456,15 +444,13 @@ export class Tuning {
     for (let round = 1; all.some(worthwhile); round += 1) {
       this.#readings.push(await this.#noise.sample());
       for (const series of round % 2 === 1 ? all : all.toReversed()) {
-        const hasEnough = minRounds > 0 ? round > minRounds : all.some(({ point }) => point !== null);
+        const hasEnough = minRounds > 0 ? round > minRounds : round > MIN_ROUNDS || pointsOf(all).length > 0;
         if ((hasEnough && performance.now() >= end) || this.#signal.aborted) {
           this.#isComplete &&= round > 1;
           return;
         }
         if (!worthwhile(series)) continue;
-        const { load, setting } = series;
-        const suffix = setting === null ? '' : `, ${setting.option} ${setting.value}`;
-        this.#reportProgress(`round ${round}: queue depth ${load.queueDepth}, ${load.batch} per call${suffix}`);
+        const { setting } = series;
         // Apply the defaults explicitly too, so that every window of a comparison starts in the same way.
         if (all.some((it) => it.setting !== null)) await this.#attempt(() => this.#options.subject.use(setting));
         await this.#measure(series, window * SETTLING_PART, window);
@@ -474,25 +460,21 @@ export class Tuning {
 
   /** Measures one window, and adds it to the series unless the tuning was aborted during the window. */
   async #measure(series: Series, warmupSeconds: number, seconds: number): Promise<void> {
-    const { subject } = this.#options;
     const { load } = series;
     const signal = this.#signal;
-    let readCpu = startCpuMeter(subject.system.pids);
-    const onStart = (): void => {
-      readCpu = startCpuMeter(subject.system.pids);
-    };
+    this.#reportProgress();
     const recorded = await this.#attempt(async () =>
-      runLoad(this.#targetOf(load), { ...load, rate: null, warmupSeconds, seconds, onStart, signal }),
+      runLoad(this.#targetOf(load), { ...load, rate: null, warmupSeconds, seconds, signal }),
     );
-    if (recorded !== null && !signal.aborted) series.add(recorded, readCpu().othersShare);
+    if (recorded !== null && !signal.aborted) series.add(recorded);
   }
 
   /** Reports progress, at most once a second. */
-  #reportProgress(what: string): void {
+  #reportProgress(): void {
     const second = Math.floor((performance.now() - this.#start) / 1000);
     if (second === this.#lastProgressSecond) return;
     this.#lastProgressSecond = second;
-    this.#options.onProgress(`${second}/${Math.max(second, this.#options.seconds)} s  ${what}`);
+    this.#options.onProgress(`${second}/${Math.max(second, this.#options.seconds)} s  ${this.#step()}`);
   }
 }
 

@@ -160,7 +160,7 @@ async function fiveCommands(hosts: Hosts, stressOptions: string): Promise<string
   const page = operator.read('bench.html');
   for (const { name } of hosts.all) assert.ok(page.includes(name), `the report names ${name}`);
 
-  assert.match(await operator.run(`tune ${CLUSTER} --seconds 30`), /^Best here: /m);
+  assert.match(await operator.run(`tune ${CLUSTER} --seconds 30`), /^Best load /m);
 
   assert.match(await operator.run(`stress ${CLUSTER} ${stressOptions}`), /^valid$/m);
 

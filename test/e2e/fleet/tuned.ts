@@ -23,14 +23,15 @@ export async function tuned(hosts: Hosts): Promise<void> {
   writeFileSync(join(home, 'settings.toml'), `${MINE}snapshot-log-mib = 64\n`);
   assert.match((await operator.start(apply).finished).stderr, /run `fleet upgrade`.*Nothing was measured/);
   writeFileSync(join(home, 'settings.toml'), MINE);
-  const [, option, value] = /^Applied (\w+) (\d+).*outlasts restarts/m.exec(await operator.run(apply))!;
+  assert.match(await operator.run(`${apply} --out tune.json`), /^Settings +Applied --.*outlasts\s+restarts/ms);
+  const { option, value } = JSON.parse(operator.read('tune.json')).abRun.setting;
   assert.match(await operator.run('fleet upgrade'), /already/);
   const releases = await hosts.run(hosts.all[0]!, 'ls /mnt/nvme/*/releases');
   assert.equal(releases.trim().split('\n').length, 2, 'the release from which the servers were started is still there');
   await hosts.run(hosts.all[0]!, 'sh /mnt/nvme/*/run/w1.sh stop');
   await operator.run('fleet up');
   const configured = { maxBatchBytes: 4096, maxBatchesInFlight: 1 };
-  await assertInForce({ ...configured, [option!]: Number(value) });
+  await assertInForce({ ...configured, [option]: value });
 
   await operator.run(`tune ${CLUSTER} --undo`);
   assert.equal(operator.read('fleet/settings.toml'), MINE);

@@ -25,9 +25,10 @@ async function assertInForce(cluster: Cluster, wanted: object): Promise<void> {
 test('tune keeps a setting only if it is confirmed to be better, and only until --undo', () =>
   Cluster.with(HOBBLED, async (cluster) => {
     const { contacts } = await reachCluster({ cluster: cluster.clusterFile, workers: [], tls: undefined });
-    const { use, keep } = await serversOf(contacts, true);
+    const { use, keep, defaults } = await serversOf(contacts, true);
+    assert.deepEqual(defaults, { ...CONFIGURED, maxBlockBytes: 1_048_576, blocksInFlight: defaults.blocksInFlight });
     const joined = await joinCluster(contacts, undefined, 'synthetic');
-    const subject: Tunable = { ...syntheticSubject(joined), workload: 'synthetic', isRunning: true, use };
+    const subject: Tunable = { ...syntheticSubject(joined), workload: 'synthetic', isRunning: true, defaults, use };
     const apply = async (value: number, more: Partial<TuneOptions> = {}) => {
       const applied = await new Tuning({
         subject,
@@ -58,7 +59,7 @@ test('tune keeps a setting only if it is confirmed to be better, and only until 
       await joined.close();
     }
     await assertInForce(cluster, { ...CONFIGURED, maxBatchBytes: 1_048_576 });
-    assert.match(await operate(cluster, 'status'), /w2 was tuned: maxBatchBytes 1048576/);
+    assert.match(await operate(cluster, 'status'), /w2 was tuned: --max-batch-bytes 1048576/);
     await operate(cluster, 'tune', '--undo');
     await assertInForce(cluster, CONFIGURED);
   }));

@@ -4,11 +4,12 @@ import { describe, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/statistics.ts';
+import { describeTuning } from '../../../src/cli/commands/measure/tune.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
 import type { Reading } from '../../../src/tools/load/utilization.ts';
-import { codeOf, settingsFileOf, summaryOf } from '../../../src/tools/tune/describe.ts';
+import { codeOf } from '../../../src/tools/tune/describe.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import {
   chooseLoad,
@@ -19,8 +20,8 @@ import {
   type Point,
 } from '../../../src/tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../src/tools/tune/page.ts';
-import { settingsTableOf } from '../../../src/tools/tune/settings-table.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
+import { loadsTableOf, settingsTableOf } from '../../../src/tools/tune/tables.ts';
 import { loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../../../src/tools/tune/tune.ts';
 
 /** Returns a measured load whose median is half of `millis`, and whose other percentiles equal `millis`. */
@@ -35,7 +36,7 @@ function point(queueDepth: number, batch: number, throughput: number, millis: nu
     p9999: micros,
     max: micros,
   };
-  return { queueDepth, batch, throughput, latencyMicros };
+  return { queueDepth, batch, throughput, latencyMicros, calmestMicros: latencyMicros };
 }
 
 const SINGLE = [point(1, 1, 1000, 1), point(8, 1, 7000, 1.2), point(64, 1, 39_000, 2), point(128, 1, 40_000, 4)];
@@ -72,6 +73,11 @@ describe('tune', () => {
     assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], parseGoal('p99<1.9ms') as Goal), [SINGLE[1], SINGLE[2]]);
     assert.deepEqual(contendersOf(SINGLE, parseGoal('p99<0.1ms') as Goal), [SINGLE[0]]);
     assert.deepEqual(contendersOf([], null), []);
+  });
+
+  test('measures a load again if only some of its windows missed the target', () => {
+    const stalled = { ...point(8, 64, 100_000, 50), calmestMicros: SINGLE[0]!.latencyMicros };
+    assert.ok(contendersOf([...SINGLE, stalled], parseGoal('p99<3ms') as Goal).includes(stalled));
   });
 
   test('measures a load only once if it is far beyond the best load of its batch size', () => {
@@ -123,31 +129,36 @@ describe('tune', () => {
 
 const FULL = new ScriptoriumError('NO_SPACE', 'the snapshot does not fit on the disk');
 
-/** Tunes a subject that answers at once, and fails when it is asked for the batch size `failingBatch`. */
-function tuneFailingAt(
-  failingBatch: number | null,
+const refuse = (): never => {
+  throw FULL;
+};
+
+/**
+ * Tunes a subject that answers at once, and fails at its first change of settings. Every tuning gets that far, and has
+ * a result by then, however slowly this process runs.
+ */
+function tuneFailing(
   failures: unknown[],
   observed: Partial<Tunable['system']> = {},
-  seconds = 20,
+  changed: Partial<Tunable> = {},
 ): Promise<TuneReport> {
   const subject: Tunable = {
     mode: 'made up',
     workload: 'append',
     isRunning: true,
     system: { ...UNOBSERVED, transport: 'none', directIo: null, writeMode: null, directory: null, ...observed },
-    target({ batch }) {
-      if (batch === failingBatch) throw FULL;
-      return { caller: () => () => setImmediate(), acknowledged: () => {} };
-    },
-    use: async () => {},
+    defaults: { maxBatchesInFlight: 32, maxBlockBytes: 1_048_576, blocksInFlight: 4 },
+    target: () => ({ caller: () => () => setImmediate(), acknowledged: () => {} }),
+    use: refuse,
     readBack: async () => null,
     close: async () => {},
+    ...changed,
   };
   return new Tuning({
     subject,
     goal: null,
     blockSize: 256,
-    seconds,
+    seconds: 1,
     signal: new AbortController().signal,
     onProgress: () => {},
     onFailure: (error) => failures.push(error),
@@ -155,41 +166,83 @@ function tuneFailingAt(
 }
 
 const failures: unknown[] = [];
-const measured = await tuneFailingAt(8, failures);
+const measured = await tuneFailing(failures);
 
 test('a failure ends tuning with a report of the loads that were measured', () => {
   const { points, isComplete, abRun } = measured;
   // A window in which this process does not get to run has no result.
-  const tried = loadsFor(256).filter(({ batch }) => batch === 1);
+  const tried = loadsFor(256);
   assert.ok(points.length > 0 && points.every((point) => tried.some((load) => isSameLoad(load, point))));
   assert.deepEqual([isComplete, abRun, failures], [false, null, [FULL]]);
 });
 
 test('tuning rejects with a failure that comes before the first result', async () => {
-  await assert.rejects(tuneFailingAt(1, []), FULL);
+  await assert.rejects(tuneFailing([], {}, { target: refuse }), FULL);
 });
 
 test('the report names a scribe that was away only in the middle of tuning', async () => {
   let asked = 0;
   async function readings(): Promise<Reading[]> {
-    const { host, usage } = ownReading();
+    asked += 1;
+    const { host, usage: own } = ownReading();
+    const usage = { ...own, nowMillis: 1000 * asked };
     const leader: Reading = { id: 'w1', host, roles: ['leader'], usage: { ...usage, leadingTerm: 2 } };
-    return ++asked === 2 ? [leader] : [leader, { id: LOCAL_LOG, host, roles: ['scribe'], usage }];
+    return asked === 2 ? [leader] : [leader, { id: LOCAL_LOG, host, roles: ['scribe'], usage }];
   }
   const hardware = async () => ({ ...(await localHardware(null)), leader: { id: 'w1', host: 'here' } });
-  const { absences } = await tuneFailingAt(null, [], { readings, hardware }, 1);
+  const { absences } = await tuneFailing([], { readings, hardware });
   assert.deepEqual(absences, [`Scribe ${LOCAL_LOG} did not answer all the time.`]);
+});
+
+/** A report of a quiet and complete run, none of whose results depends on the speed of this process. */
+function reportFor(target: string, points = [...SINGLE, ...BATCHED]): TuneReport {
+  const goal = parseGoal(target) as Goal;
+  const choice = chooseLoad(points, goal)!;
+  return { ...measured, goal, points, choice, limit: null, isComplete: true, rounds: [], noise: [], absences: [] };
+}
+
+test('a doubt comes before the verdict, which is then not green', () => {
+  const quiet = reportFor('p99<3ms');
+  const few = { ...SINGLE[0]!, latencyMicros: { ...SINGLE[0]!.latencyMicros, count: 80 } };
+  assert.match(describeTuning(quiet), /^Verdict +✓ Target met/);
+  for (const [doubt, report] of Object.entries<TuneReport>({
+    'Other programs': { ...quiet, noise: [{ host: 'vm1', seconds: 9, others: 0.5, stolen: 0 }] },
+    'from round to round': { ...quiet, rounds: [50, 100, 150] },
+    'only 80 samples': reportFor('p99<3ms', [few]),
+  }))
+    for (const text of [describeTuning(report), pageOfTuning(report)])
+      assert.match(text, new RegExp(`${doubt}.*! In doubt`, 's'));
+});
+
+test('no load is called the best if all miss the target', () => {
+  const report = reportFor('p99<1us');
+  assert.match(describeTuning(report), /✗ Target missed.*\nNearest load/);
+  assert.doesNotMatch(describeTuning(report, true), /best/i);
+});
+
+test('the page has one chart, which shows the p99 unless the target names another percentile', () => {
+  const chartsFor = (target: string) => pageOfTuning(reportFor(target)).match(/(?<=<figure[^>]*><h2>)[^<]*/g);
+  assert.deepEqual(chartsFor('max-throughput'), ['Latency (p99) against throughput']);
+  assert.deepEqual(chartsFor('p99.9<3ms'), ['Latency (p99.9) against throughput']);
+});
+
+test('the table of loads marks the choice, and the loads that miss the target', () => {
+  assert.deepEqual(loadsTableOf(reportFor('p99<3ms', [BATCHED[2]!, SINGLE[0]!, SINGLE[2]!])).rows, [
+    ['1', '1', '1,000', '1.00 ms', '1,000', ''],
+    ['1', '64', '39,000', '2.00 ms', '1,000', '← best'],
+    ['64', '32', '105,000', '24.0 ms', '1,000', 'misses the target'],
+  ]);
 });
 
 test('the terminal, the page, the code and the settings file give the same advice for every verdict', () => {
   const patterns = {
     unmeasured: /were compared with others/,
-    unsure: /cannot be told/,
+    unsure: /No clear gain/,
     level: /Keep the|nothing to change/,
-    behind: /Set maxBlockBytes/,
+    behind: /Set --max-block-bytes 65536.*than the value 1048576/,
     kept: /loses it when it restarts/,
     stored: /outlasts restarts/,
-    worse: /Went back[^:]*: measured again/,
+    worse: /Went back.*measured again, it gave/,
     unconfirmed: /before it was confirmed/,
     unknown: /may have kept/,
   };
@@ -198,48 +251,41 @@ test('the terminal, the page, the code and the settings file give the same advic
     const isVerdict = kind === 'unsure' || kind === 'level' || kind === 'behind';
     const verdict = { kind: isVerdict ? kind : 'behind', ratio: { median: 1.2, min: 1.1, max: 1.3 } } as const;
     const report: TuneReport = {
-      ...measured,
-      isComplete: true,
-      spread: 0,
-      noise: [],
+      ...reportFor('max-throughput'),
       abRun: kind === 'unmeasured' ? null : { setting: { option: 'maxBlockBytes', value: 65_536 }, verdict },
       applied: isVerdict || kind === 'unmeasured' ? null : { kind, ratio: kind === 'worse' ? 0.8 : 1.2 },
     };
     const isAdvised = kind === 'behind' || kind === 'kept';
     const page = pageOfTuning(report);
-    for (const text of [[...summaryOf(report), settingsFileOf(report)].join('\n'), page]) {
+    for (const text of [describeTuning(report, true), page]) {
       assert.deepEqual(
-        kinds.filter((one) => patterns[one].test(text)),
+        kinds.filter((one) => patterns[one].test(text.replaceAll(/\s+/g, ' '))),
         [kind],
       );
       assert.equal(text.includes('[scribe]\nmax-block-bytes = 65536'), isAdvised, kind);
     }
     assert.equal(codeOf({ ...report, workload: 'journal' }).includes('maxBlockBytes'), isAdvised, kind);
-    assert.equal(page.includes('Best found'), !kind.startsWith('un'), kind);
+    assert.equal(page.includes('tile warning wide'), kind.startsWith('un'), kind);
   }
 });
 
-// The table of settings must agree with the values that the rest of the report gives.
-
-const steady = (throughput: number, micros: number): Point => ({
-  queueDepth: 8,
-  batch: 1,
-  throughput,
-  latencyMicros: { count: 1000, p50: micros, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros },
-});
-
-test('the table shows settings relative to the defaults, and the best setting with its second measurement', () => {
-  const [few, many] = [1, 64].map((value) => ({ option: 'maxBatchesInFlight', value }) as const);
-  const { rows } = settingsTableOf({
+test('the table has one row for each flag, and calls a value the best only if paired rounds confirm it', () => {
+  const many = { option: 'maxBatchesInFlight', value: 64 } as const;
+  const report: TuneReport = {
+    ...reportFor('p99<3ms'),
     settings: [
-      { setting: null, point: steady(1000, 100) },
-      { setting: few!, point: steady(500, 200) },
-      { setting: many!, point: steady(2000, 100) },
+      { setting: null, point: point(8, 1, 1000, 1) },
+      { setting: { option: 'maxBatchBytes', value: 16_384 }, point: point(8, 1, 1200, 1) },
+      { setting: { ...many, value: 1 }, point: point(8, 1, 500, 2) },
+      { setting: many, point: point(8, 1, 2000, 1) },
+      { setting: { option: 'blocksInFlight', value: 1 }, point: point(8, 1, 3000, 9) },
     ],
-    abRun: { setting: many!, verdict: { kind: 'behind', ratio: { median: 1.1, min: 1.02, max: 1.2 } } },
-  });
-  assert.deepEqual(rows, [
-    ['maxBatchesInFlight 1', '−50 %', '+100 %', '+100 %', 'rough'],
-    ['maxBatchesInFlight 64', '+10 %', '0 %', '0 %', '+2 % to +20 %'],
+    abRun: { setting: many, verdict: { kind: 'behind', ratio: { median: 1.1, min: 1.02, max: 1.2 } } },
+  };
+  assert.deepEqual(settingsTableOf(report).rows, [
+    ['--max-batch-bytes', 'adaptive', 'adaptive', '16384 may gain, unconfirmed'],
+    ['--max-batches-in-flight', '32', '64', '64 gave +10 % (+2 % to +20 %)'],
+    ['--blocks-in-flight', '4', '4', 'no gain seen'],
   ]);
+  assert.equal(settingsTableOf({ ...report, applied: { kind: 'worse', ratio: 0.8 } }).rows[1]![2], '32');
 });

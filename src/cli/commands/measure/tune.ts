@@ -13,7 +13,7 @@
 import { writeFile } from 'node:fs/promises';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { making } from '../../../storage/file-errors.ts';
-import { aloneTable } from '../../../tools/bench/host-tables.ts';
+import { DEFAULT_BLOCK_LIMITS } from '../../../storage/journal-types.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
 import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
@@ -22,14 +22,13 @@ import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { withOutcome } from '../../../tools/fleet/host.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { machineSubject } from '../../../tools/machine/target.ts';
-import { codeOf, settingsFileOf, summaryOf, unitOf } from '../../../tools/tune/describe.ts';
+import { caveatsOf, codeOf, headlineOf, reasonsOf, settingsFileOf } from '../../../tools/tune/describe.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
-import { frontierOf, isSameLoad, type Point } from '../../../tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../tools/tune/page.ts';
 import { asOptions, type Setting, serversOf } from '../../../tools/tune/settings.ts';
-import { settingsTableOf } from '../../../tools/tune/settings-table.ts';
+import { loadsTableOf, settingsTableOf } from '../../../tools/tune/tables.ts';
 import { type Tunable, type TuneReport, Tuning } from '../../../tools/tune/tune.ts';
-import { describeTable } from '../../bench-table.ts';
+import { describeHeadline, describeScreen, describeSentences, describeTable, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
@@ -45,7 +44,7 @@ import {
   toggle,
 } from '../../options/options.ts';
 import { allowBuffered, clusterOptions, isClusterGiven, transport } from '../../options/shared.ts';
-import { formatCount, formatMicros, formatTable, note, print } from '../../output.ts';
+import { note, print } from '../../output.ts';
 import { basePort, checkSpace, checkWritable, defaultDiskDirectory } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { BLOCK_SIZE } from './load-options.ts';
@@ -97,34 +96,26 @@ const options = {
   basePort,
   transport,
   allowBuffered,
+  details: toggle({ description: 'Also print the other good loads, and code and settings to paste.' }),
   out: outputPath({ description: 'Write the report to this file, as JSON.' }),
   html: filePath({ description: 'Write the report to this file, as an HTML page with charts.' }),
 };
 
-function printReport(report: TuneReport): void {
-  const percentile = report.goal?.percentile ?? 'p50';
-  const cellsOf = ({ throughput, latencyMicros }: Point): readonly string[] => [
-    `${formatCount(throughput)}/s`,
-    formatMicros(latencyMicros.p50),
-    formatMicros(latencyMicros.p99),
-  ];
-  const best = frontierOf(report.points, percentile);
-  const shown = report.points.filter((point) => best.includes(point) || isSameLoad(point, report.choice.point));
-  const byThroughput = shown.toSorted((left, right) => left.throughput - right.throughput);
-  const loads = byThroughput.map((point) => [
-    isSameLoad(point, report.choice.point) ? '→' : '',
-    formatCount(point.queueDepth),
-    formatCount(point.batch),
-    ...cellsOf(point),
+const MORE = '--html draws the chart; --details adds other loads and code to paste.';
+
+/** Formats the report for a terminal. Without `details`, it fits one screen. */
+export function describeTuning(report: TuneReport, details = false): string {
+  const table = settingsTableOf(report);
+  const settings = table.rows.length === 0 ? '' : describeTable(table);
+  if (!details) return describeScreen(headlineOf(report), [settings, MORE], '--details');
+  return paragraphs([
+    describeHeadline(headlineOf(report)),
+    settings,
+    describeTable(loadsTableOf(report)),
+    describeSentences([...reasonsOf(report), ...caveatsOf(report)]),
+    codeOf(report),
+    settingsFileOf(report) ?? '',
   ]);
-  print(`${describeTable(aloneTable(report.hardware))}\n`);
-  print(`Loads that no other load beats in both throughput and latency (${percentile}):\n`);
-  print(formatTable([['', 'queue depth', `${unitOf(report)} per call`, 'throughput', 'p50', 'p99'], ...loads]));
-  const { title, head, rows, note: legend } = settingsTableOf(report);
-  if (rows.length > 0) print(`\n${title}:\n\n${formatTable([head, ...rows])}\n${legend}`);
-  print(`\n${summaryOf(report).join('\n')}\n\n${codeOf(report)}`);
-  const file = settingsFileOf(report);
-  if (file !== null) print(`\n${file}`);
 }
 
 type TuneSettings = Settings<typeof options>;
@@ -142,12 +133,18 @@ async function diskFor({ dir }: TuneSettings): Promise<string> {
 async function openSubject(settings: TuneSettings, machine: UserMachine | null, context: RunContext): Promise<Tunable> {
   if (settings.journal) {
     const log = await journalSubject({ ...settings, parentDirectory: await diskFor(settings), verify: false });
-    return { ...log, workload: 'journal', isRunning: false, use: (setting) => log.reopen(asOptions(setting)) };
+    return {
+      ...log,
+      workload: 'journal',
+      isRunning: false,
+      defaults: DEFAULT_BLOCK_LIMITS,
+      use: (setting) => log.reopen(asOptions(setting)),
+    };
   }
   const workload = machine && (machine.isTyped ? 'typed' : 'bytes');
   if (isClusterGiven(settings)) {
     const { contacts, tls: certificates } = await reachCluster({ ...settings, workers: [] });
-    const { use } = await serversOf(contacts, settings.apply);
+    const { use, defaults } = await serversOf(contacts, settings.apply);
     await use(null); // applies no setting, but fails before any load if the user is not allowed to change settings
     const cluster = await joinCluster(
       contacts,
@@ -162,6 +159,7 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
         : machineSubject(machine, cluster, 'running cluster', context.note)),
       workload: workload ?? 'synthetic',
       isRunning: true,
+      defaults,
       use,
       // Close even if removing the temporary setting fails. A server that did not answer drops the setting by itself
       // after a while.
@@ -185,12 +183,15 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
   });
   try {
     const { clusterId, scribes } = cluster.local!;
-    const { use } = await serversOf({ clusterId, scribes: scribes.map(({ address }) => address), workers: [] }, false);
+    const { use, defaults } = await serversOf(
+      { clusterId, scribes: scribes.map(({ address }) => address), workers: [] },
+      false,
+    );
     const subject =
       machine === null
         ? appendSubject({ cluster, mode, prefix: null, verify: false })
         : machineSubject(machine, cluster, mode, context.note);
-    return { ...subject, workload: workload ?? 'append', isRunning: false, use };
+    return { ...subject, workload: workload ?? 'append', isRunning: false, defaults, use };
   } catch (error) {
     await cluster.close();
     throw error;
@@ -297,7 +298,7 @@ export const tune = defineCommand({
         );
       }
     } finally {
-      printReport(report);
+      print(describeTuning(report, settings.details));
       if (out !== undefined) await making(out, writeFile(out, `${JSON.stringify(report, null, 2)}\n`));
       if (html !== undefined) await making(html, writeFile(html, pageOfTuning(report)));
     }

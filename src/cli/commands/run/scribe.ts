@@ -16,7 +16,7 @@ import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import { ScribeNode } from '../../../node/scribe/node.ts';
 import { formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
-import type { WriteOptions } from '../../../storage/journal-types.ts';
+import { DEFAULT_BLOCK_LIMITS, type WriteOptions } from '../../../storage/journal-types.ts';
 import { type AdminAdapters, loadAdminPort } from '../../admin-port.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
@@ -55,13 +55,13 @@ const writeOptions = {
   }),
   blocksInFlight: integer({
     description: 'With io_uring: how many group commits may be in flight to the disk at a time.',
-    defaultValue: 4,
+    defaultValue: DEFAULT_BLOCK_LIMITS.blocksInFlight,
     minimum: 1,
     maximum: 64,
   }),
   maxBlockBytes: integer({
     description: 'Maximum size of a group commit. A single larger batch is written alone.',
-    defaultValue: 1 << 20,
+    defaultValue: DEFAULT_BLOCK_LIMITS.maxBlockBytes,
     minimum: 64 << 10,
     maximum: 4 << 20,
     unit: 'bytes',

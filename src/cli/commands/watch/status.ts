@@ -28,6 +28,7 @@ import { SHARD_COLUMNS, shardRow } from '../../../ops/operator/monitor/shards-te
 import { describeSpares, zoneColumn } from '../../../ops/operator/monitor/zones-text.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { dashed } from '../../options/settings.ts';
 import { inShard, watchedShard } from '../../options/shards.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
@@ -133,7 +134,7 @@ function describeCertificates(status: ClusterStatus): string[] {
 
 const settingsInWords = (settings: object): string =>
   Object.entries(settings)
-    .map(([name, value]) => `${name} ${value}`)
+    .map(([name, value]) => `--${dashed(name)} ${value}`)
     .join(', ');
 
 /**
