@@ -99,7 +99,7 @@ stop)
  * A scribe that is given the cluster file and has lost its journal starts as a non-voter with a new identity (R26). The
  * script gives that file in a variable, not as a flag, because it must also start an earlier release without that flag.
  */
-export function scriptOf(fleet: Fleet, server: Server): string {
+export function scriptOf(fleet: Fleet, server: Server, moreFlags: readonly string[] = []): string {
   const { host } = server;
   const { log, process: record } = filesOf(server);
   return [
@@ -121,7 +121,7 @@ run)
   ulimit -n "$(ulimit -H -n)" 2>/dev/null
   export ${`${PROCESS_MARK}=${fleet.file.fleetId}`}
   export ${`SCRIPTORIUM_SCRIBE_CLUSTER=${host.path('cluster.json')}`}
-  exec ${commandLineOf(fleet, server)} >> ${log} 2>&1 ;;`,
+  exec ${[...commandLineOf(fleet, server), ...moreFlags]} >> ${log} 2>&1 ;;`,
     host.entry.usesSystemd ? underSystemd(unitNameOf(fleet, server)) : inBackground(host.entry.user),
     '\n*) exit 2 ;;\nesac\n',
   ].join('');

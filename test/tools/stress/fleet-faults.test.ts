@@ -12,7 +12,7 @@ import { until } from '../../../src/tools/cluster/until.ts';
 import type { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { FOR_REMOVAL, type Host } from '../../../src/tools/fleet/host.ts';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
-import { UNLESS_REMOVED, withFaultsInjected } from '../../../src/tools/stress/fleet/arming.ts';
+import { applyUnderLease, UNLESS_REMOVED, withFaultsInjected } from '../../../src/tools/stress/fleet/arming.ts';
 import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
 import { type Inventory, takeInventory } from '../../../src/tools/stress/fleet/inventory.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -54,6 +54,16 @@ test('the watchdog undoes a fault without the controller, which then does not un
     process.kill(Number(stdout), 'SIGTERM');
     await until('the undo', () => (existsSync(script) ? undefined : true));
   });
+  assert.equal(readFileSync(log, 'utf8'), 'applied\nundone\n');
+});
+
+test('a change under a lease is undone once, when its lease is not renewed', async () => {
+  const host = scratchHost();
+  const log = join(host.root, 'log');
+  const change = { host, apply: `echo applied >>${log}`, undo: `echo undone >>${log}` };
+  const undo = await applyUnderLease('workers', [change], { seconds: 1, renewalMillis: 3_600_000 });
+  await until('the undo', () => readdirSync(join(host.root, 'undo')).length === 0 || undefined);
+  await undo();
   assert.equal(readFileSync(log, 'utf8'), 'applied\nundone\n');
 });
 

@@ -38,7 +38,7 @@ import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
-import { address, badOption, filePath, identifier, integer, jsonText, type Settings } from '../../options/options.ts';
+import { address, badOption, filePath, identifier, integer, jsonText, type Settings, toggle } from '../../options/options.ts';
 import { peerCount } from '../../options/peer-options.ts';
 import { loadServed, serveOption } from '../../options/serve.ts';
 import {
@@ -75,6 +75,7 @@ export const workerOptions = {
   machine: machineOption,
   machineSettings,
   serve: serveOption,
+  keyValueStore: toggle({ description: 'With --serve: also run the key-value store in shard 0.' }),
   flushing: jsonText({
     description: 'For tests: when named logs flush their records, such as {"flushBytes":4096,"flushMillis":200}.',
   }),
@@ -264,9 +265,11 @@ export const worker = defineCommand({
  * options conflict with it.
  */
 async function machineIn(settings: Settings<typeof workerOptions>) {
-  const { resp, machine } = settings;
+  const { resp, machine, keyValueStore } = settings;
   if (resp !== undefined && machine !== undefined)
     throw badOption('--resp serves the key-value store; it cannot be combined with --machine');
+  if (keyValueStore && (machine ?? settings.engine) !== undefined)
+    throw badOption('--key-value-store cannot be combined with --machine or --engine: shard 0 has one state machine');
   checkHttpOptions(settings);
   checkEngineOptions(settings);
   if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel requires --engine');
@@ -280,7 +283,7 @@ async function machineIn(settings: Settings<typeof workerOptions>) {
     );
   if (settings.machineSettings !== undefined && machine === undefined)
     throw badOption('--machine-settings requires --machine');
-  if (settings.serve.length > 0 && machine === undefined && resp === undefined) return null;
+  if (settings.serve.length > 0 && machine === undefined && resp === undefined && !keyValueStore) return null;
   return machine === undefined
     ? (await import('../../../apps/kv/machine.ts')).KEY_VALUE_STORE
     : { ...(await machineAt('--machine', machine)), settings: readSettings(settings.machineSettings) };

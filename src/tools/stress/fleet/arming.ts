@@ -6,7 +6,11 @@
  *
  * The undo script must not run before the fault is fully applied. So the shell that applies the fault holds a lock on
  * the script's file (`flock` on descriptor 9), and the undo script first waits for that lock.
+ *
+ * A change that lasts for a whole run has a lease: this process keeps touching the undo script, and each touch restarts
+ * the watchdog's countdown.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { allEnded } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
 import { FOR_REMOVAL, type Host, outputOf } from '../../fleet/host.ts';
@@ -14,6 +18,7 @@ import { quote } from '../../fleet/shell.ts';
 
 /** The watchdog undoes a fault after this time. No fault is meant to last more than 4 s. */
 const DEADLINE_SECONDS = 20;
+const LEASE = { seconds: 30, renewalMillis: 5000 };
 
 /** A shell line that adds the folders of the network and disk tools to PATH. Not every user's PATH includes them. */
 export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
@@ -35,10 +40,10 @@ export interface FaultInjection {
 
 /**
  * Returns a shell command that runs `script` in the background, so that it outlives the ssh session. In `script`, `$0`
- * is the path of the undo script.
+ * is the path of the undo script. `wrapper` is a command that runs the script's shell, such as `sudo -n `.
  */
-export const detached = (script: string, sudo = ''): string =>
-  `setsid ${sudo}sh -c ${quote(script)} "$undo" </dev/null >/dev/null 2>&1 9<&- &`;
+export const detached = (script: string, wrapper = ''): string =>
+  `setsid ${wrapper}sh -c ${quote(script)} "$undo" </dev/null >/dev/null 2>&1 9<&- &`;
 
 const undoScript = (path: string, undo: string): string => `# Ends a fault of scriptorium stress, and removes itself.
 ${WITH_SYSTEM_TOOLS}
@@ -57,12 +62,15 @@ rm -f "$undo"`;
  * The watchdog's script. Some hosts send SIGTERM or SIGHUP to all processes of a user who has logged out, which would
  * end the watchdog and leave the fault in place. So on these signals it undoes the fault immediately.
  */
-const WATCHDOG = `left=${DEADLINE_SECONDS}
-trap left=0 TERM HUP
-while [ -e "$0" ] && [ $left -gt 0 ]; do sleep 1; left=$((left - 1)); done
+const watchdog = (seconds: number): string => `left=${seconds} signalled= seen=
+trap signalled=yes TERM HUP
+while [ -e "$0" ] && [ $left -gt 0 ] && [ -z "$signalled" ]; do
+  touched=$(stat -c %Y "$0"); [ "$touched" = "$seen" ] || left=${seconds}; seen=$touched
+  sleep 1; left=$((left - 1))
+done
 for attempt in 1 2 3; do [ ! -e "$0" ] || sh "$0" || sleep 1; done`;
 
-const armAndApply = (path: string, { apply, undo }: FaultInjection): string => `set -e
+const armAndApply = (path: string, { apply, undo }: FaultInjection, seconds = DEADLINE_SECONDS): string => `set -e
 ${WITH_SYSTEM_TOOLS}
 cd /
 undo=${quote(path)}
@@ -71,7 +79,7 @@ printf '%s\\n' ${quote(undoScript(path, undo))} >"$undo" || { rm -f "$undo"; exi
 exec 9<"$undo"
 flock 9
 sync "$undo" "\${undo%/*}"
-${detached(WATCHDOG)}
+${detached(watchdog(seconds))}
 (
 ${apply}
 ) 9<&-`;
@@ -112,4 +120,39 @@ export async function withFaultsInjected<T>(
   await Promise.allSettled([outcome]);
   const undone = allEnded(injections.map(({ host }) => runOn(host, `undo ${name}`, undoAll(quote(pathOn(host))))));
   return (await allEnded<unknown>([outcome, undone]))[0] as T;
+}
+
+/** A reboot kills the watchdog, so a renewal also starts a watchdog, unless that of an earlier renewal holds the lock. */
+const renewal = (path: string, seconds: number): string => `cd /; undo=${quote(path)}
+touch -c "$undo"
+${detached(watchdog(seconds), `flock -n -o "\${undo%/*}" `)}`;
+
+/**
+ * Applies changes that last until the returned function undoes them, or until their lease expires because this process
+ * no longer reaches the host. If a change fails, all are undone.
+ */
+export async function applyUnderLease(
+  name: string,
+  changes: readonly FaultInjection[],
+  { seconds, renewalMillis } = LEASE,
+): Promise<() => Promise<void>> {
+  const file = `stress-${name}-${randomHex(4)}.sh`;
+  const pathOn = ({ root }: Host): string => `${root}/undo/${file}`;
+  const ended = new AbortController();
+  const renewing = changes.map(async ({ host }) => {
+    while (await pause(renewalMillis, true, { signal: ended.signal, ref: false }).catch(() => false))
+      await host.run(renewal(pathOn(host), seconds), { timeoutMillis: 2 * renewalMillis });
+  });
+  const undo = async (): Promise<void> => {
+    ended.abort();
+    await Promise.all(renewing);
+    await allEnded(changes.map(({ host }) => runOn(host, `restore the ${name}`, undoAll(quote(pathOn(host))))));
+  };
+  try {
+    await allEnded(changes.map((it) => runOn(it.host, `change the ${name}`, armAndApply(pathOn(it.host), it, seconds))));
+    return undo;
+  } catch (error) {
+    await undo().catch(() => {}); // the watchdogs try again
+    throw error;
+  }
 }
