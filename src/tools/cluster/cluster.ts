@@ -12,6 +12,7 @@
  * other-network.ts are loaded into a server's process, to shift its clock or to redirect its connections.
  */
 import { rmSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Quorums } from '../../core/types.ts';
@@ -75,6 +76,8 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
   readonly speed?: LinkSpeed;
   /** Puts the scribes' data on a lazy disk, for disk faults. Needs root and FUSE; `noLazyDisk` checks for both. */
   readonly lazyDisk?: boolean;
+  /** Where to make the cluster's temporary directory. Default: the system's temporary directory. */
+  readonly parentDirectory?: string | undefined;
 }
 
 /**
@@ -86,8 +89,8 @@ const STALL_MILLIS = 250;
 type Scratch = ReturnType<typeof scratchDirectory>;
 
 /** Creates the temporary directory of a cluster, and mounts a lazy disk in it if the options ask for that. */
-export async function makeHome({ lazyDisk = false }: Pick<ClusterOptions, 'lazyDisk'>) {
-  const scratch = scratchDirectory();
+export async function makeHome({ lazyDisk = false, parentDirectory }: Pick<ClusterOptions, 'lazyDisk' | 'parentDirectory'>) {
+  const scratch = scratchDirectory(parentDirectory);
   const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
   return { scratch, directory, disk: lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null };
 }
@@ -260,6 +263,7 @@ export class Cluster extends LocalCluster {
   /** Replaces a scribe's disk with a blank one, by the same steps that an operator would take. */
   async replaceDisk(id: string): Promise<void> {
     await this.process(id).killHard();
+    await rm(this.scribes.find((place) => place.id === id)!.directory, { recursive: true, force: true });
     await this.startNonVoter(id, id);
     await until(`${id} to be replaced`, async () => {
       const { code } = await scriptorium('members', 'replace', '--id', id, '--cluster', this.clusterFile);

@@ -19,7 +19,7 @@ import { mustRun } from './command.ts';
 import type { LocalScribe, LocalWorker } from './local-cluster.ts';
 import { until } from './until.ts';
 
-interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'shards' | 'lazyDisk' | 'logDirectory'> {
+interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'shards' | 'lazyDisk' | 'parentDirectory' | 'logDirectory'> {
   readonly machineSettings: object | undefined;
   readonly settings: NodeSettings;
 }

@@ -10,7 +10,6 @@
 import { encodeQuery, encodeTransaction } from '../../apps/kv/format.ts';
 import type { Reply } from '../../apps/resp/reply-parser.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
-import { Client, type ClientOptions } from '../../node/client/client.ts';
 import { until } from '../cluster/until.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import { type Call, Clients } from './clients.ts';
@@ -18,7 +17,7 @@ import type { Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';
 import { MAX_DEADLINE_MILLIS, MIN_DEADLINE_MILLIS } from './load.ts';
 import type { Random } from './random.ts';
-import type { CallOutcome } from './store-access.ts';
+import type { CallOutcome, StoreClient } from './store-access.ts';
 
 export const ACCOUNTS = 5;
 const MAX_AMOUNT = 100;
@@ -75,31 +74,30 @@ interface BankOptions {
   readonly prefix: string;
   /** Called after each call has ended. */
   readonly observe: (call: Call) => void;
+  /** Each client awaits this before each call. */
+  readonly rest: (() => Promise<void>) | undefined;
 }
 
 export class BankLoad {
-  readonly #clients: readonly Client[];
+  readonly #clients: readonly StoreClient[];
   readonly #prefix: string;
   readonly #random: Random;
   readonly #observe: (call: Call) => void;
+  readonly #rest: BankOptions['rest'];
   readonly #tellers: Clients;
   #bank: Bank;
   #phase = 0;
   #serial = 0;
   #stopped = false;
 
-  private constructor(clients: readonly Client[], random: Random, { prefix, observe }: BankOptions) {
+  constructor(clients: readonly StoreClient[], random: Random, { prefix, observe, rest }: BankOptions) {
+    this.#rest = rest;
     this.#prefix = prefix;
     this.#clients = clients;
     this.#random = random;
     this.#observe = observe;
     this.#tellers = new Clients(observe);
     this.#bank = this.#newBank();
-  }
-
-  static async connect(where: ClientOptions, clients: number, random: Random, options: BankOptions): Promise<BankLoad> {
-    const connected = await Promise.all(Array.from({ length: clients }, () => Client.connect(where)));
-    return new BankLoad(connected, random, options);
   }
 
   start(): void {
@@ -111,7 +109,7 @@ export class BankLoad {
     const old = this.#bank;
     this.#bank = this.#newBank();
     await this.#tellers.until('the last calls to a bank', () => old.open === 0);
-    const [client] = this.#clients as [Client];
+    const [client] = this.#clients as [StoreClient];
     const ledger = await this.#readLedger(old, client);
     return { operations: old.recorder.history(), ledger };
   }
@@ -133,9 +131,10 @@ export class BankLoad {
     return { name: `bank:${this.#prefix}${this.#phase++}`, recorder: new Recorder(), open: 0 };
   }
 
-  #run(name: string, client: Client): void {
+  #run(name: string, client: StoreClient): void {
     const random = this.#random.fork();
     this.#tellers.repeat(async () => {
+      await this.#rest?.();
       if (this.#stopped) return 'done';
       const from = random.integer(0, ACCOUNTS);
       const to = (from + random.integer(1, ACCOUNTS)) % ACCOUNTS;
@@ -148,7 +147,7 @@ export class BankLoad {
     });
   }
 
-  async #perform(bank: Bank, name: string, client: Client, action: BankAction, deadlineMillis: number): Promise<void> {
+  async #perform(bank: Bank, name: string, client: StoreClient, action: BankAction, deadlineMillis: number): Promise<void> {
     bank.open += 1;
     const startMillis = performance.now();
     const pending = bank.recorder.start(name, bank.name, action);
@@ -169,7 +168,7 @@ export class BankLoad {
     bank.open -= 1;
   }
 
-  async #readLedger({ name }: Bank, client: Client): Promise<string> {
+  async #readLedger({ name }: Bank, client: StoreClient): Promise<string> {
     const query = encodeQuery([words('GET', `${name}:ledger`)]);
     const read = () => client.read(query, { deadlineMillis: MAX_DEADLINE_MILLIS }).catch(() => undefined);
     const [ledger] = repliesToQuery(await until(`the ledger of ${name}`, read), 1);
@@ -178,7 +177,7 @@ export class BankLoad {
 }
 
 async function transfer(
-  client: Client,
+  client: StoreClient,
   bank: string,
   { id, from, to, amount }: BankAction & { readonly kind: 'transfer' },
   deadlineMillis: number,
@@ -196,7 +195,7 @@ async function transfer(
   return { balances: [fromBalance, toBalance], ledgerBytes };
 }
 
-async function balances(client: Client, bank: string, deadlineMillis: number): Promise<BankAnswer> {
+async function balances(client: StoreClient, bank: string, deadlineMillis: number): Promise<BankAnswer> {
   const reads = Array.from({ length: ACCOUNTS }, (_, number) => words('GET', account(bank, number)));
   const query = encodeQuery([words('STRLEN', `${bank}:ledger`), ...reads]);
   const [ledgerBytes, ...all] = repliesToQuery(await client.read(query, { deadlineMillis }), 1 + ACCOUNTS);

@@ -12,7 +12,7 @@ import type { CallOutcome } from './store-access.ts';
 const PROGRESS_MILLIS = 60_000;
 const AFTER_FAILURE_MILLIS = 20;
 /** Error codes that mean that the cluster has lost data. */
-const LOSSES = ['BEYOND_TAIL', 'GROUP_GONE', 'LOG_DELETED', 'RANGE_GONE'];
+export const LOSSES = ['BEYOND_TAIL', 'GROUP_GONE', 'LOG_DELETED', 'RANGE_GONE'];
 
 /** One call that has ended. The times are readings of `performance.now()`. */
 export interface Call {

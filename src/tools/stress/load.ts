@@ -44,6 +44,8 @@ interface LoadOptions {
   readonly observe?: (call: Call) => void;
   /** Further clients, which only read. */
   readonly readers?: readonly StoreAccess[];
+  /** Each client awaits this before each call. */
+  readonly rest?: (() => Promise<void>) | undefined;
 }
 
 export class Load {
@@ -53,6 +55,7 @@ export class Load {
   readonly #clients: Clients;
   readonly #prefix: string;
   readonly #observe: (call: Call) => void;
+  readonly #rest: LoadOptions['rest'];
   #phase = emptyPhase();
   #acknowledgedWrites = 0;
   #keySet = 0;
@@ -62,10 +65,11 @@ export class Load {
   constructor(
     accesses: readonly StoreAccess[],
     random: Random,
-    { prefix = '', observe = () => {}, readers = [] }: LoadOptions = {},
+    { prefix = '', observe = () => {}, readers = [], rest }: LoadOptions = {},
   ) {
     this.#accesses = accesses;
     this.#readers = readers;
+    this.#rest = rest;
     this.#observe = observe;
     this.#clients = new Clients(observe);
     this.#prefix = prefix;
@@ -124,6 +128,7 @@ export class Load {
   #run(name: string, access: StoreAccess): void {
     const random = this.#random.fork();
     this.#clients.repeat(async () => {
+      await this.#rest?.();
       if (!this.#stopped) await access.ready();
       if (this.#stopped) return 'done';
       const { key, action } = this.#readers.includes(access) ? this.#chooseRead(random) : this.#choose(name, random);

@@ -1,6 +1,7 @@
 /** The default target of a stress run: a local cluster that is started for the run, and suffers a series of faults. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setInterval as every } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../apps/logs/module.ts';
@@ -26,6 +27,10 @@ export interface OwnClusterOptions {
   /** Seeds the random choices of the faults. */
   readonly seed: number;
   readonly faults: readonly FaultName[];
+  /** If true, the cluster is set up for the load of records. The key-value store then has named logs beside it. */
+  readonly hasRecords?: boolean;
+  /** The cluster and its archive get temporary directories in this directory. */
+  readonly parentDirectory?: string | undefined;
   /** If true, the workers run named logs instead of the key-value store. */
   readonly hasLogs?: boolean;
   /** With `hasLogs`: the workers run the typed state machine of typed/machine.ts, which writes to a named log. */
@@ -59,18 +64,45 @@ const SMALL_DATA_BLOBS = { flushBytes: 256 * 1024, flushMillis: 500 };
  */
 const SHARDED_ELECTION_MILLIS = 1000;
 
-const SNAPSHOT_LOG_MIB = 16;
-/** Flags for a run with an archive. With them, nearly all data blobs soon become cold, and snapshots are frequent. */
-const WITH_ARCHIVE = {
-  scribeFlags: ['--max-local-mib', '1'],
-  workerFlags: ['--archive-tiering', 'on', '--snapshot-log-mib', String(SNAPSHOT_LOG_MIB)],
-};
+/** The load of records gets data blobs of the usual size. They come sooner, because a copy is verified only in one. */
+const EARLY_DATA_BLOBS = { flushMillis: 2000 };
+
+const flushingOf = ({ hasRecords, hasLogs }: OwnClusterOptions) =>
+  hasRecords ? EARLY_DATA_BLOBS : hasLogs ? SMALL_DATA_BLOBS : undefined;
+
+const SNAPSHOT_LOG_MIB = { frequent: 16, ofAllShards: 256 };
+
+/**
+ * Returns after how much log a shard takes a snapshot, or undefined for the default. Under the load of records, the
+ * shards divide the disk. Without that load, an archive would hardly ever get a snapshot.
+ */
+function snapshotLogMibOf({ hasRecords, shards = 1 }: OwnClusterOptions, hasArchive: boolean): number | undefined {
+  if (hasRecords) return Math.ceil(SNAPSHOT_LOG_MIB.ofAllShards / shards);
+  return hasArchive ? SNAPSHOT_LOG_MIB.frequent : undefined;
+}
+
+const LOGS_AND_STORE = { module: new URL('records/machine.js', import.meta.url) };
+const PRUNE_MILLIS = 10_000;
+
+/** Prunes the archive at intervals. The returned function stops that, and resolves when nothing is being deleted. */
+function keepPruning(store: FaultyStore, { clusterId, shards }: Cluster): () => Promise<void> {
+  const stopping = new AbortController();
+  const loop = async (): Promise<void> => {
+    // A round can fail on an object that a fault has damaged. A later round starts from a newer snapshot.
+    for await (const _ of every(PRUNE_MILLIS, null, { signal: stopping.signal }))
+      for (const shard of shards) await store.prune(clusterId, shard).catch(() => {});
+  };
+  const ended = loop().catch(() => {}); // The loop rejects only when it is stopped.
+  return () => {
+    stopping.abort();
+    return ended;
+  };
+}
 
 /** Returns the server options for the run's cluster. A cluster restored from its archive uses them too. */
-function serverOptions(
-  { directory, program, hasLogs = false, machine, shards = 1 }: OwnClusterOptions,
-  { nodeFlags }: Clocks,
-) {
+function serverOptions(options: OwnClusterOptions, { nodeFlags }: Clocks) {
+  const { directory, parentDirectory, program, hasLogs = false, machine, shards = 1 } = options;
+  const flushing = flushingOf(options);
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
   const settingsFile = shards > 1 && machine?.settings ? join(directory, 'settings.json') : undefined;
@@ -84,50 +116,59 @@ function serverOptions(
     shards,
     settingsFile,
     workerFlags: [
-      ...(hasLogs ? ['--flushing', JSON.stringify(SMALL_DATA_BLOBS)] : []),
+      ...(flushing ? ['--flushing', JSON.stringify(flushing)] : []),
       ...(shards === 1 ? settingsFlags(machine?.settings) : []),
     ],
     logDirectory,
+    parentDirectory,
     ...(program === undefined ? {} : { program }),
   };
 }
 
 async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive: string | null): Promise<Cluster> {
-  const { faults, machine, hasLogs = false, isTyped = false, hasCertificates = false } = options;
+  const { faults, machine, hasRecords = false, hasLogs = false, isTyped = false, hasCertificates = false } = options;
   const servers = serverOptions(options, clocks);
+  const snapshotLogMib = snapshotLogMibOf(options, archive !== null);
   const common = {
+    parentDirectory: options.parentDirectory,
     logDirectory: servers.logDirectory,
     shards: options.shards,
     lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
     machine: (path: string) => {
       if (machine?.canSnapshot === false) return fileURLToPath(machine.module);
       if (isTyped) writeTypedBase(path);
-      else writeBase(path, machine ?? (hasLogs ? NAMED_LOGS : KEY_VALUE_STORE));
+      else writeBase(path, machine ?? (hasLogs ? NAMED_LOGS : hasRecords ? LOGS_AND_STORE : KEY_VALUE_STORE));
       writeRelease(path, 1);
       return writeMachine(path, 1);
     },
   };
   if (options.isEmbedded === true) {
-    const archived = archive !== null && { archive: { url: archive }, snapshotLogBytes: SNAPSHOT_LOG_MIB * 2 ** 20 };
+    const archived = archive !== null && { archive: { url: archive } };
+    const snapshots = snapshotLogMib !== undefined && { snapshotLogBytes: snapshotLogMib * 2 ** 20 };
     const timing = servers.shards > 1 && { electionTimeoutMillis: SHARDED_ELECTION_MILLIS };
-    const settings = { allowBuffered: true, ...timing, ...archived, ...(hasLogs && { flushing: SMALL_DATA_BLOBS }) };
+    const settings = { allowBuffered: true, ...timing, ...archived, ...snapshots, flushing: flushingOf(options) };
     return await NodeCluster.startNodes({ ...common, machineSettings: machine?.settings, settings });
   }
+  // With tiering, nearly all data blobs soon leave the scribes, so their copies of the records could not be verified.
+  const hasTiering = archive !== null && !hasRecords;
   return await Cluster.start({
     ...servers,
     ...common,
     relayed: 'all',
     tls: hasCertificates,
-    ...(archive !== null && {
-      scribeFlags: [...servers.scribeFlags, ...WITH_ARCHIVE.scribeFlags],
-      workerFlags: [...servers.workerFlags, '--archive', archive, ...WITH_ARCHIVE.workerFlags],
-    }),
+    scribeFlags: [...servers.scribeFlags, ...(hasTiering ? ['--max-local-mib', '1'] : [])],
+    workerFlags: [
+      ...servers.workerFlags,
+      ...(archive === null ? [] : ['--archive', archive]),
+      ...(hasTiering ? ['--archive-tiering', 'on'] : []),
+      ...(snapshotLogMib === undefined ? [] : ['--snapshot-log-mib', String(snapshotLogMib)]),
+    ],
   });
 }
 
 /** Starts a local cluster, and returns it as the target of a run. Rejects with IO_ERROR if it cannot be started. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<Target> {
-  const scratch = scratchDirectory();
+  const scratch = scratchDirectory(options.parentDirectory);
   const clocks = new Clocks(scratch.path);
   const store = new FaultyStore(scratch.path);
   const hasArchive = options.faults.some((name) => ARCHIVE_FAULTS.includes(name));
@@ -138,6 +179,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   const { tls } = cluster;
   const { security, release } = await openSecurity(tls);
   let answered = 0;
+  const stopPruning = hasArchive && options.hasRecords ? keepPruning(store, cluster) : async () => {};
   return {
     clusterFlags: ['--cluster', cluster.clusterFile],
     workers: cluster.workers.map(({ address }) => address),
@@ -151,6 +193,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     }),
     access: { ...ANYBODY, security },
     tls,
+    withoutRelay: (address) => cluster.scribes.find((scribe) => scribe.address === address)?.behind ?? address,
+    isStoreShared: options.hasRecords === true,
     shards: cluster.shards,
     prefix: '',
     faults: {
@@ -165,9 +209,12 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       caughtUp: () => untilCaughtUp(cluster),
     },
     ...(hasArchive && {
-      restore: (check) =>
-        checkRestore(cluster, store, { ...serverOptions(options, clocks), machine: cluster.options.machine! }, check),
+      async restore(check) {
+        await stopPruning();
+        const servers = { ...serverOptions(options, clocks), machine: cluster.options.machine! };
+        return await checkRestore(cluster, store, servers, check);
+      },
     }),
-    end: () => cluster.end().finally(release).finally(scratch.remove),
+    end: () => cluster.end().finally(stopPruning).finally(release).finally(scratch.remove),
   };
 }

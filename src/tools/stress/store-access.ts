@@ -16,6 +16,8 @@ const KEYS_AT_ONCE = 1000;
 
 export type Caller = LogService & Pick<Client, 'close'>;
 
+export type StoreClient = Pick<Caller, 'propose' | 'read' | 'close'>;
+
 /** How a call ended. If it was not answered, `why` is the code or the message of its error. */
 export type CallOutcome =
   | { readonly kind: 'answered'; readonly result: Result }
@@ -70,13 +72,13 @@ export const interpretRead = (action: Action, answer: Uint8Array): CallOutcome =
   interpret(action, repliesToQuery(answer, 1)[0] as Reply);
 
 export class ClientAccess implements StoreAccess {
-  readonly #client: Promise<Caller>;
+  readonly #client: Promise<StoreClient>;
 
   /**
    * @param through A client, or the addresses of workers to connect to.
    * @param tls The directory of the certificates, for connecting to those addresses.
    */
-  constructor(through: Promise<Caller> | readonly string[], tls?: string) {
+  constructor(through: Promise<StoreClient> | readonly string[], tls?: string) {
     this.#client = through instanceof Promise ? through : Client.connect({ workers: through, tls });
   }
 

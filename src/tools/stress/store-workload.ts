@@ -5,6 +5,7 @@
  * are then deleted, so a long run needs little more memory than a short one. A sample of keys from each phase is kept
  * and read again at the end of the run.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { Client } from '../../node/client/client.ts';
 import { until } from '../cluster/until.ts';
 import { WrongAnswer } from './answers.ts';
@@ -14,7 +15,8 @@ import { HistoryFiles } from './history-files.ts';
 import { checkHistory } from './linearizability/check.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
-import { ClientAccess } from './store-access.ts';
+import { withStoreMark } from './records/store-mark.ts';
+import { ClientAccess, type StoreClient } from './store-access.ts';
 import { callerOf, clientOptionsOf, type Servers, type Stats, type Target } from './target.ts';
 import { WorkerReader } from './worker-reader.ts';
 import type { Workload, WorkloadContext } from './workload.ts';
@@ -30,6 +32,8 @@ const KEPT_VALUES = 100;
 const MAX_KEPT_VALUES = 4000;
 /** A reader rests this long before each read, for each other shard. */
 const READER_REST_MILLIS = 30;
+/** Beside the load of records, the clients of a single shard make their calls at this interval. */
+const PACE_MILLIS = 50;
 
 /**
  * Returns one shard's part of `total`. This process also relays all traffic between the servers, so a full set of clients
@@ -37,21 +41,50 @@ const READER_REST_MILLIS = 30;
  */
 const partOf = (total: number, { shards = [0] }: Target): number => Math.max(2, Math.ceil(total / shards.length));
 
-export async function openStore(context: WorkloadContext): Promise<Workload> {
+/** Returns what turns a command or query of the store into one of the target's state machine. */
+const wrapperOf = ({ isStoreShared }: Target) => (isStoreShared ? withStoreMark : (bytes: Uint8Array) => bytes);
+
+async function storeClient(
+  target: Target,
+  connecting: Promise<StoreClient> = Client.connect(clientOptionsOf(target)),
+): Promise<StoreClient> {
+  const client = await connecting;
+  const wrap = wrapperOf(target);
+  return {
+    propose: (command, options) => client.propose(wrap(command), options),
+    read: (query, options) => client.read(wrap(query), options),
+    close: () => client.close(),
+  };
+}
+
+/**
+ * Opens the workload at a modest rate, which leaves the processors to the load of records. All clients wake at the same
+ * moments, because calls that never overlap would test little.
+ */
+export function openPacedStore(context: WorkloadContext): Promise<Workload> {
+  const millis = PACE_MILLIS * (context.target.shards?.length ?? 1);
+  let tick: Promise<void> | null = null;
+  return openStore(context, () => {
+    tick ??= pause(millis).then(() => {
+      tick = null;
+    });
+    return tick;
+  });
+}
+
+export async function openStore(context: WorkloadContext, rest?: () => Promise<void>): Promise<Workload> {
   const { target, random, observe } = context;
   const { workers, access, prefix, shards = [0] } = target;
   const restMillis = READER_REST_MILLIS * (shards.length - 1);
   const accesses = Array.from(
     { length: partOf(CLIENTS, target) },
-    (_, number) => new ClientAccess(callerOf(target, number)),
+    (_, number) => new ClientAccess(storeClient(target, callerOf(target, number))),
   );
-  const readers = workers.map((_, at) => new WorkerReader(() => workers[at % workers.length]!, access, restMillis));
-  const load = new Load(accesses, random.fork(), { prefix, observe, readers });
+  const readers = workers.map((_, at) => new WorkerReader(() => workers[at % workers.length]!, access, restMillis, wrapperOf(target)));
+  const load = new Load(accesses, random.fork(), { prefix, observe, readers, rest });
   try {
-    const bank = await BankLoad.connect(clientOptionsOf(target), partOf(TELLERS, target), random.fork(), {
-      prefix,
-      observe,
-    });
+    const tellers = await Promise.all(Array.from({ length: partOf(TELLERS, target) }, () => storeClient(target)));
+    const bank = new BankLoad(tellers, random.fork(), { prefix, observe, rest });
     return new StoreWorkload(context, load, bank);
   } catch (error) {
     load[Symbol.dispose]();
@@ -73,7 +106,7 @@ class StoreWorkload implements Workload {
     this.#load = load;
     this.#bank = bank;
     this.#files = new HistoryFiles(context.directory);
-    this.#remover = new ClientAccess(Client.connect(clientOptionsOf(context.target)));
+    this.#remover = new ClientAccess(storeClient(context.target));
   }
 
   start(): void {
@@ -94,7 +127,7 @@ class StoreWorkload implements Workload {
   }
 
   async readAgain(servers: Servers): Promise<void> {
-    const access = new ClientAccess(Client.connect(clientOptionsOf(servers)));
+    const access = new ClientAccess(storeClient(this.#context.target, Client.connect(clientOptionsOf(servers))));
     try {
       for (const [key, value] of this.#kept) {
         const result = await until(`an answer to a read of ${key}`, async () => {

@@ -29,6 +29,8 @@ export interface Servers {
    * are embedded (cluster/node-main.ts), instead of connecting to the workers.
    */
   throughApplications?(shard?: number): Caller;
+  /** Returns the address at which a scribe can be reached without the relay that injects its network faults. */
+  readonly withoutRelay?: (address: string) => string;
 }
 
 /** Returns the same servers, as the clients of one shard reach them. */
@@ -67,6 +69,8 @@ export interface Target extends Servers {
   readonly clusterFlags: readonly string[];
   /** The shards that run the state machine. Each gets its own instance of every workload. Default: shard 0. */
   readonly shards?: readonly number[];
+  /** True if the key-value store shares its state machine with the named logs (records/machine.ts). */
+  readonly isStoreShared?: boolean;
   /** A string that every key written by the run contains. Other users of the cluster must not have it in their keys. */
   readonly prefix: string;
   /** Absent if the run injects no faults, and only watches for outages. */

@@ -20,12 +20,14 @@ export class WorkerReader implements StoreAccess {
   readonly #address: () => string;
   readonly #access: Access;
   readonly #restMillis: number;
+  readonly #wrap: (query: Uint8Array) => Uint8Array;
   #connection: Connection | null = null;
   #hasFailed = false;
   #isClosed = false;
 
   /** `address` is called for each new connection, because the worker's host may have been replaced. */
-  constructor(address: () => string, access: Access, restMillis = 0) {
+  constructor(address: () => string, access: Access, restMillis: number, wrap: (query: Uint8Array) => Uint8Array) {
+    this.#wrap = wrap;
     this.#restMillis = restMillis;
     this.#address = address;
     this.#access = access;
@@ -53,7 +55,7 @@ export class WorkerReader implements StoreAccess {
 
   async #read(key: string, action: Action, deadlineMillis: number): Promise<CallOutcome> {
     if (this.#connection === null) return { kind: 'not-executed', why: 'UNREACHABLE' };
-    const query = encodeQuery([wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'))]);
+    const query = this.#wrap(encodeQuery([wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'))]));
     try {
       const answer = await this.#connection.request((request) =>
         encodeRequest({ kind: 'query', request, deadlineMillis, query }),

@@ -19,7 +19,7 @@ import { archivedThrough, leaderStatus } from './archived.ts';
  * cluster. Then removes the copy.
  */
 export async function runCopy(cluster: Cluster): Promise<void> {
-  const scratch = scratchDirectory();
+  const scratch = scratchDirectory(cluster.machineDirectory);
   const copy = await layOut(cluster, scratch.path);
   try {
     await copyDisks(cluster, copy);

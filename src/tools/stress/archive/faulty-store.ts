@@ -13,6 +13,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { Semaphore } from '../../../base/concurrency.ts';
+import { sum } from '../../../base/statistics.ts';
+import { Archive } from '../../../ops/archive/archive.ts';
+import { prune } from '../../../ops/archive/prune.ts';
+import { openStore } from '../../../ops/archive/store/open.ts';
 import { FOLDERS } from '../../../ops/archive/format/names.ts';
 import { UNFINISHED } from '../../../ops/archive/store/store.ts';
 import { until } from '../../cluster/until.ts';
@@ -33,23 +38,35 @@ export type StoreFault = keyof typeof STORE_FAULTS;
 /** How many objects of each kind count as recent. Faults hit recent objects, which a restore is most likely to need. */
 const RECENT = { segments: 5, snapshots: 1, parts: 1, dataBlobs: 100 };
 const SHARE_OF_DATA_BLOBS = 0.25;
+/** A fault damages no further data blob once it holds this many of their bytes in memory. */
+const ENOUGH_DAMAGED_BYTES = 32 * 1024 * 1024;
+/**
+ * `prune` keeps this much history before the newest snapshot. The leader takes the archive for lost if it misses an
+ * object that it has written within the last 5 s.
+ */
+const HISTORY_MILLIS = 8000;
 
-/** A damaged object, with its bytes before and after the damage. `after` is null if the object was deleted. */
+/** A damaged object, with its bytes after the damage. `after` is null if the object was deleted. */
 interface Victim {
   readonly path: string;
-  readonly before: Buffer;
   readonly after: Buffer | null;
 }
 
 const isStillDamaged = ({ path, after }: Victim): boolean =>
   existsSync(path) ? after?.equals(readFileSync(path)) === true : after === null;
 
+const isRepaired = (victim: Victim): boolean => existsSync(victim.path) && !isStillDamaged(victim);
+
 export class FaultyStore {
   /** The path that the cluster uses. It is a symbolic link, so that the store can vanish and return atomically. */
   readonly url: string;
   readonly #folder: string;
   /** The objects whose damage this class does not undo. */
-  readonly #forGood: Victim[] = [];
+  #forGood: Victim[] = [];
+  /** The counts of the damaged objects that `prune` has taken out of `#forGood`. */
+  readonly #earlier = { damaged: 0, repaired: 0 };
+  /** Keeps `prune` from deleting the objects that a fault is working on. */
+  readonly #turn = new Semaphore(1);
 
   constructor(directory: string) {
     this.url = join(directory, 'archive');
@@ -60,7 +77,36 @@ export class FaultyStore {
 
   /** How many objects were damaged permanently, and how many of these have been repaired since. */
   get counts(): { readonly damaged: number; readonly repaired: number } {
-    return { damaged: this.#forGood.length, repaired: this.#forGood.filter((it) => !isStillDamaged(it)).length };
+    return {
+      damaged: this.#earlier.damaged + this.#forGood.length,
+      repaired: this.#earlier.repaired + this.#forGood.filter(isRepaired).length,
+    };
+  }
+
+  /**
+   * Deletes old history, with the code of the leader's own retention. That retention keeps at least a day, in which the
+   * load of records would fill the disk.
+   */
+  prune(clusterId: string, shard: number): Promise<void> {
+    return this.#turn.run(1, async () => {
+      this.#earlier.repaired += this.#forget(isRepaired);
+      const archive = new Archive(openStore(this.#folder), clusterId, null, undefined, shard);
+      try {
+        const newest = await archive.lister().startFor();
+        if (newest !== null) await prune(archive, { days: 0, nowMillis: newest.millis - HISTORY_MILLIS });
+      } finally {
+        archive.close();
+      }
+      this.#forget(({ path, after }) => after !== null && !existsSync(path));
+    });
+  }
+
+  /** Takes the matching objects out of `#forGood`, and returns their number. */
+  #forget(matches: (victim: Victim) => boolean): number {
+    const before = this.#forGood.length;
+    this.#forGood = this.#forGood.filter((victim) => !matches(victim));
+    this.#earlier.damaged += before - this.#forGood.length;
+    return before - this.#forGood.length;
   }
 
   /** Makes every request to the store fail while `during` runs. */
@@ -76,8 +122,12 @@ export class FaultyStore {
    * @param prefix The folder of one shard's objects, within the archive.
    * @param during Runs while the data blobs are damaged. Must resolve with its own duration, as text.
    */
-  async damage(prefix: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
-    const hurt = (path: string): Victim => {
+  damage(prefix: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
+    return this.#turn.run(1, () => this.#damage(prefix, fault, random, during));
+  }
+
+  async #damage(prefix: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
+    const hurt = (path: string): Victim & { readonly before: Buffer } => {
       const before = readFileSync(path);
       const after = STORE_FAULTS[fault](before, random);
       this.#replace(path, after);
@@ -86,8 +136,10 @@ export class FaultyStore {
     const recent = (kind: keyof typeof RECENT): string[] => this.#recent(join(prefix, FOLDERS[kind]), RECENT[kind]);
     await until('an archived piece of the log', () => recent('segments')[0]);
     const ofSnapshot = recent(random.pick(['snapshots', 'parts'] as const));
-    this.#forGood.push(...[random.pick(recent('segments')), ...ofSnapshot].map(hurt));
-    const dataBlobs = random.subset(recent('dataBlobs'), SHARE_OF_DATA_BLOBS).map(hurt);
+    this.#forGood.push(...[random.pick(recent('segments')), ...ofSnapshot].map(hurt).map(({ path, after }) => ({ path, after })));
+    const dataBlobs: ReturnType<typeof hurt>[] = [];
+    for (const path of random.subset(recent('dataBlobs'), SHARE_OF_DATA_BLOBS).toReversed())
+      if (sum(dataBlobs.map(({ before }) => before.length)) < ENOUGH_DAMAGED_BYTES) dataBlobs.push(hurt(path));
     const time = await during();
     for (const { path, before } of dataBlobs.filter(isStillDamaged)) this.#replace(path, before);
     const what = `a piece of the log${ofSnapshot.length > 0 ? ' and of a snapshot' : ''} ${fault}`;
