@@ -23,6 +23,7 @@ const PROGRAMS = {
     ['chunks', 'bench/chunks.js', 'writing and reading a snapshot in chunks, beside one in a single blob'],
     ['catch-up', 'bench/catch-up.js', 'how fast an old named log is read, and what that costs small appends'],
     ['new-scribe', 'bench/new-scribe.js', 'how fast a blank scribe catches up, beside the disk and the link'],
+    ['verified-load', 'bench/verified-load.js', 'what verification costs the load generator of `stress`'],
     ['batches', 'bench/batches.js', 'how fast small records are read in batches, beside one by one'],
     ['follow', 'bench/follow.js', 'how long after its writer a follower of a quiet named log has a record'],
     ['typed', 'bench/typed.js', 'a typed state machine beside one of bytes, with a large state, and with idle timers'],

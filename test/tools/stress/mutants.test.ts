@@ -8,7 +8,8 @@ import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { MOUNTING_FAULTS } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
-import { runStress } from '../../../src/tools/stress/run.ts';
+import { openRecords } from '../../../src/tools/stress/records/workload.ts';
+import { runStress, type StressOptions } from '../../../src/tools/stress/run.ts';
 import { budget } from '../../harness/tier.ts';
 import { ruleWith } from '../../native/mutate.ts';
 import { ADDON_PATH, buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
@@ -17,6 +18,12 @@ import { ADDON_PATH, buildMutant, SERVER_MUTANTS, type ServerMutant } from './mu
 const SECONDS = 600;
 /** Outside a soak, only one bug that shows at once is tried, to check the method. `npm run mutants` tries all. */
 const TRIED = SERVER_MUTANTS.filter(({ name }) => budget(name.startsWith('all proposals of a batch'), true));
+
+const RECORDS = { seed: 1, rate: null, blockSizes: [256, 65_536], queueDepth: 256, compressibility: 0 };
+const ONLY_RECORDS: Partial<StressOptions> = {
+  workloads: [],
+  load: (context) => openRecords({ ...RECORDS, bytesPerScribe: 2 ** 31 }, context),
+};
 
 const whyNot = ({ faults }: ServerMutant): string | false =>
   faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
@@ -36,8 +43,9 @@ for (const mutant of TRIED)
       const directory = join(scratch.path, 'results');
       mkdirSync(directory);
       const { program } = built;
-      const target = await startOwnCluster({ seed: 1, faults: mutant.faults, directory, program });
-      const result = await runStress(target, { seconds: SECONDS, seed: 1, directory });
+      const { faults, hasRecords = false } = mutant;
+      const target = await startOwnCluster({ seed: 1, faults, hasRecords, directory, program });
+      const result = await runStress(target, { seconds: SECONDS, seed: 1, directory, ...(hasRecords && ONLY_RECORDS) });
       context.diagnostic(`after ${result.faults.length} faults: ${result.report}`);
       assert.equal(result.verdict, 'invalid', result.report);
     } finally {

@@ -12,6 +12,8 @@ export interface ServerMutant {
   readonly rule?: RulePatch;
   /** The faults under which the bug shows. */
   readonly faults: readonly FaultName[];
+  /** If true, the load of records must find the bug alone. Otherwise the clients of the store must. */
+  readonly hasRecords?: boolean;
 }
 
 /** A bug that the simulator must find too. */
@@ -61,6 +63,28 @@ const BUGS: readonly ServerMutant[] = [
       replace: 'appended_bytes_ += batches.size(), Durable(write_sequence, 0);',
     },
     faults: ['power-loss'],
+  },
+  {
+    name: 'large records are acknowledged before their sync',
+    patches: [],
+    rule: {
+      find: 'appended_bytes_ += batches.size();',
+      replace: 'appended_bytes_ += batches.size(); if (batches.size() >= 65536) Durable(write_sequence, 0);',
+    },
+    faults: ['power-loss'],
+    hasRecords: true,
+  },
+  {
+    name: 'compaction loses the data blob to which it moves large records',
+    patches: [
+      {
+        file: 'apps/logs/server/tiers/data-blob-builder.js',
+        find: 'await this.#store(dataBlob);',
+        replace: 'if (!moves.some(({ bytes, count }) => bytes / count >= 65536)) await this.#store(dataBlob);',
+      },
+    ],
+    faults: ['pause'],
+    hasRecords: true,
   },
   known('a proposal that may still be committed is called not executed', 'kill', 'partition'),
   known('a read is answered before the state machine has applied what the read must see', 'kill'),
