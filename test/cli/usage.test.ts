@@ -81,6 +81,11 @@ describe('usage', () => {
       ['stress', '--cluster', 'f', '--faults', 'kill-all'],
       /not belong to a fleet/,
     ],
+    [
+      'a rate without records',
+      ['stress', '--workloads', 'store', '--rate', '5'],
+      /^--rate 5 is for the load of records/,
+    ],
     ['a reboot without a fleet', ['stress', '--allow-reboot'], /^--allow-reboot requires --cluster to name a fleet/],
     ['an argument too many', ['status', 'now'], /^too many arguments.*$/],
     ['a settings file that is not there', ['dev', '--config', '/nowhere.toml'], /^cannot read .*nowhere\.toml.*$/],

@@ -11,7 +11,6 @@
  * file system that keeps writes in memory until they are synced (lazy-disk.ts). Both are optional. clock-jump.ts and
  * other-network.ts are loaded into a server's process, to shift its clock or to redirect its connections.
  */
-import { rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -89,7 +88,10 @@ const STALL_MILLIS = 250;
 type Scratch = ReturnType<typeof scratchDirectory>;
 
 /** Creates the temporary directory of a cluster, and mounts a lazy disk in it if the options ask for that. */
-export async function makeHome({ lazyDisk = false, parentDirectory }: Pick<ClusterOptions, 'lazyDisk' | 'parentDirectory'>) {
+export async function makeHome({
+  lazyDisk = false,
+  parentDirectory,
+}: Pick<ClusterOptions, 'lazyDisk' | 'parentDirectory'>) {
   const scratch = scratchDirectory(parentDirectory);
   const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
   return { scratch, directory, disk: lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null };
@@ -275,7 +277,7 @@ export class Cluster extends LocalCluster {
   async forgetScribe(id: string): Promise<void> {
     await this.process(id).killHard();
     const at = this.scribes.findIndex((place) => place.id === id);
-    rmSync(this.scribes.splice(at, 1)[0]!.directory, { recursive: true });
+    await rm(this.scribes.splice(at, 1)[0]!.directory, { recursive: true });
   }
 
   /**

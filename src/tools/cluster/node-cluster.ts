@@ -19,7 +19,8 @@ import { mustRun } from './command.ts';
 import type { LocalScribe, LocalWorker } from './local-cluster.ts';
 import { until } from './until.ts';
 
-interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'shards' | 'lazyDisk' | 'parentDirectory' | 'logDirectory'> {
+interface NodeClusterOptions
+  extends Pick<ClusterOptions, 'machine' | 'shards' | 'lazyDisk' | 'parentDirectory' | 'logDirectory'> {
   readonly machineSettings: object | undefined;
   readonly settings: NodeSettings;
 }

@@ -147,7 +147,13 @@ export class BankLoad {
     });
   }
 
-  async #perform(bank: Bank, name: string, client: StoreClient, action: BankAction, deadlineMillis: number): Promise<void> {
+  async #perform(
+    bank: Bank,
+    name: string,
+    client: StoreClient,
+    action: BankAction,
+    deadlineMillis: number,
+  ): Promise<void> {
     bank.open += 1;
     const startMillis = performance.now();
     const pending = bank.recorder.start(name, bank.name, action);

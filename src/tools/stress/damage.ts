@@ -1,5 +1,6 @@
 /** Simulates bit rot in the files of a scribe, and restarts or replaces the scribe afterwards. */
-import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, readSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BLOBS_FOLDER, shardsAmong } from '../../storage/blobs/folder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -36,10 +37,11 @@ export function flipBitsInDataBlobs(directory: string, random: Random): number {
 }
 
 /** Flips one bit in every occurrence of `mark` in segments and blobs. Returns the number of occurrences. */
-export function flipMarked(directory: string, mark: Buffer): number {
+export async function flipMarked(directory: string, mark: Buffer): Promise<number> {
   let count = 0;
   for (const path of [...segmentsIn(directory), ...blobsIn(directory, /\.blob$/)]) {
-    const bytes = readFileSync(path);
+    // A blocking read of so many files would stall the relays, and with them the whole cluster.
+    const bytes = await readFile(path);
     const file = openSync(path, 'r+');
     for (let at = bytes.indexOf(mark); at >= 0; at = bytes.indexOf(mark, at + 1))
       count += writeSync(file, Uint8Array.of(bytes[at]! ^ 1), 0, 1, at);

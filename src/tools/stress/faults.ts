@@ -219,7 +219,7 @@ export const FAULTS = {
     await command(cluster, 'snapshot', 'take', '--compact');
     const { id, directory } = random.pick(cluster.scribes);
     await cluster.process(id).killHard();
-    const copies = flipMarked(directory, SNAPSHOT_MARK);
+    const copies = await flipMarked(directory, SNAPSHOT_MARK);
     const how = await restartOrReplace(cluster, id);
     await restartWorkers(cluster);
     return `one bit changed in ${copies} snapshots of scribe ${id}, which was ${how}; all workers started again`;

@@ -8,8 +8,8 @@
  * - an existing cluster, into which no faults are injected (running-cluster.ts).
  *
  * A workload (workload.ts) is a set of clients that keep reading and writing, and a checker of the answers that they
- * get. There are workloads for the key-value store (store-workload.ts), named logs (logs/), a typed state machine
- * (typed/) and a user's state machine (machine/).
+ * get. There are workloads for the disks (records/), the key-value store (store-workload.ts), named logs (logs/), a
+ * typed state machine (typed/) and a user's state machine (machine/).
  *
  * The run proceeds in phases. A phase consists of one fault and the recovery from it, and is checked while the next
  * phase runs. At the end, old data is read again, the scribes' logs are compared, and the archive, if there is one, is

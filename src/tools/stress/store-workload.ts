@@ -80,7 +80,9 @@ export async function openStore(context: WorkloadContext, rest?: () => Promise<v
     { length: partOf(CLIENTS, target) },
     (_, number) => new ClientAccess(storeClient(target, callerOf(target, number))),
   );
-  const readers = workers.map((_, at) => new WorkerReader(() => workers[at % workers.length]!, access, restMillis, wrapperOf(target)));
+  const readers = workers.map(
+    (_, at) => new WorkerReader(() => workers[at % workers.length]!, access, restMillis, wrapperOf(target)),
+  );
   const load = new Load(accesses, random.fork(), { prefix, observe, readers, rest });
   try {
     const tellers = await Promise.all(Array.from({ length: partOf(TELLERS, target) }, () => storeClient(target)));

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { decodeAnswer, encodeCommand, encodeQuery } from '../../../src/apps/kv/format.ts';
@@ -15,19 +15,23 @@ import { environment, PROGRAM } from '../../../src/tools/cluster/server-process.
 import { until } from '../../../src/tools/cluster/until.ts';
 import { type FaultName, faultsFor } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
+import { openRecords } from '../../../src/tools/stress/records/workload.ts';
 import { runStress, type StressResult } from '../../../src/tools/stress/run.ts';
+import { openPacedStore } from '../../../src/tools/stress/store-workload.ts';
 import { operate, succeed } from '../../cli/program.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
 /** A short run ends when each of its faults has been injected once. */
 const SHORT_RUN = ['--seed', '7'];
+const LOW_RATE = 200;
+const LIGHT_LOAD = ['--rate', String(LOW_RATE)];
 const LONG_IN_SOAK = budget(SHORT_RUN, ['--seconds', String(SOAK_MINUTES * 60)]);
 
 test('P23: a run that kills all servers and cuts a link is valid, and writes all its result files', async () => {
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
-  const args = [...SHORT_RUN, '--faults', 'kill-all,partition', '--out-dir', out];
+  const args = [...SHORT_RUN, ...LIGHT_LOAD, '--dir', scratch, '--faults', 'kill-all,partition', '--out-dir', out];
   const stdout = await succeed('stress', ...args);
   assert.match(
     stdout,
@@ -53,6 +57,10 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   assert.ok(latencyMicros.count > 0 && copiesBack!.seconds > 0 && timeline.noise.length === 1);
   assert.ok(timeline.memory.length === 2 && timeline.memory[0].workerBytes > 2 ** 20);
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
+  assert.ok(timeline.figures['records: acknowledged'] > 0);
+  assert.ok(timeline.figures['records: verified on every scribe'] >= timeline.figures['records: acknowledged']);
+  assert.ok(text('logs/a.log').includes(scratch), 'the scribes keep their data in --dir');
+  assert.deepEqual(readdirSync(scratch), ['results']);
 });
 
 test('streams and consumer groups stay valid and restorable under kills and archive faults', async (context) => {
@@ -74,7 +82,7 @@ test('streams and consumer groups stay valid and restorable under kills and arch
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
 
-const ALL_WORKLOADS = ['store', 'streams,groups,typed'];
+const ALL_WORKLOADS = ['records,store', 'streams,groups,typed'];
 /** Outside a soak, the run above covers streams, and the run with TLS covers the other faults of disks. */
 const PLAIN_FAULTS = budget(['power-loss'], faultsFor(false));
 
@@ -90,11 +98,11 @@ for (const workloads of budget(['groups,typed'], ALL_WORKLOADS))
     for (const fault of PLAIN_FAULTS) assert.ok(stdout.includes(`${fault}: `), stdout);
   });
 
-for (const workloads of budget(['store'], ALL_WORKLOADS))
+for (const workloads of budget(['records,store'], ALL_WORKLOADS))
   test(`a run of ${workloads} is valid on embedded nodes`, { skip: noLazyDisk() ?? false }, async () => {
     const faults = budget(['blocked-loop', 'replace-host'], faultsFor(true));
     const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', temporaryDirectory()];
-    const stdout = await succeed('stress', '--embedded', ...LONG_IN_SOAK, ...args);
+    const stdout = await succeed('stress', '--embedded', ...LONG_IN_SOAK, ...budget(LIGHT_LOAD, []), ...args);
     assert.match(stdout, /^calls answered through the applications +[1-9]/m);
   });
 
@@ -106,6 +114,11 @@ test('a fault that does not fit the kind of cluster is refused by name', async (
   assert.match((await scriptorium('stress', '--faults', 'restart')).stderr, /--faults restart: it needs --embedded/);
 });
 
+test('a load for which the disk has no room is refused', async () => {
+  const { stderr } = await scriptorium('stress', '--rate', '10000000', '--block-size', '1000000');
+  assert.match(stderr, /NO_SPACE: --dir .* free, and the load needs .* nothing was written/);
+});
+
 const FAULTS_WITH_TLS: readonly FaultName[] = budget(
   ['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'],
   faultsFor(false),
@@ -113,9 +126,15 @@ const FAULTS_WITH_TLS: readonly FaultName[] = budget(
 
 test(`a run with TLS is valid under ${FAULTS_WITH_TLS.join(', ')}`, { skip: noLazyDisk() ?? false }, async () => {
   const run = { seed: 7, directory: temporaryDirectory() };
-  const target = await startOwnCluster({ ...run, faults: FAULTS_WITH_TLS, hasCertificates: true });
+  const target = await startOwnCluster({ ...run, faults: FAULTS_WITH_TLS, hasCertificates: true, hasRecords: true });
   const seconds = budget(undefined, SOAK_MINUTES * 60);
-  const { verdict, report, faults } = await runStress(target, { ...run, seconds });
+  const records = { seed: 7, rate: LOW_RATE, blockSizes: [256, 65_536], queueDepth: 256, compressibility: 0 };
+  const { verdict, report, faults } = await runStress(target, {
+    ...run,
+    seconds,
+    workloads: [openPacedStore],
+    load: (context) => openRecords({ ...records, bytesPerScribe: 2 ** 30 }, context),
+  });
   assert.equal(verdict, 'valid', report);
   assert.deepEqual(new Set(faults.map(({ name }) => name)), new Set(FAULTS_WITH_TLS));
 });

@@ -35,11 +35,14 @@ import { headlineOf } from '../../../tools/stress/headline.ts';
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
+import { openRecords } from '../../../tools/stress/records/workload.ts';
 import { writeReport } from '../../../tools/stress/report-page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
+import { openPacedStore, openStore } from '../../../tools/stress/store-workload.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
+import type { OpenWorkload } from '../../../tools/stress/workload.ts';
 import { describeHeadline, describeSentences, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
@@ -49,6 +52,7 @@ import { dashed } from '../../options/settings.ts';
 import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, progressLine, runProgress } from '../../output.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
+import { ownDiskOf, recordFlagsOf, recordOptions, recordOptionsOf } from './stress-load.ts';
 
 const options = {
   seconds: integer({
@@ -71,10 +75,11 @@ const options = {
   }),
   workloads: choices({
     description:
-      'What the clients do; by default they use the key-value store. The other workloads use named logs, and can ' +
-      'be combined',
-    choices: ['store', ...LOG_WORKLOADS],
+      'What the clients do; by default records,store: a heavy load of verified records, beside a check of the ' +
+      'key-value store',
+    choices: ['records', 'store', ...LOG_WORKLOADS],
   }),
+  ...recordOptions,
   ...machineOptions,
   shards: integer({
     description: 'Run the state machine in this many shards, each with its own clients and checks.',
@@ -221,10 +226,42 @@ function logWorkloads(settings: Settings<typeof options>): (typeof LOG_WORKLOADS
   const { workloads } = settings;
   const named = LOG_WORKLOADS.filter((name) => workloads.includes(name));
   if (named.length > 0 && workloads.includes('store'))
-    throw badOption('--workloads store cannot be combined with other workloads, which need a different state machine');
+    throw badOption('--workloads store can be combined only with records: the others need a different state machine');
   if (named.length > 0 && isClusterGiven(settings))
     throw badOption(`--workloads ${named.join()} cannot be combined with a running cluster: it starts its own`);
   return named;
+}
+
+/** Returns whether the run has the load of records. Throws BAD_OPTION if it has none, and an option asks for it. */
+function hasRecords(settings: Settings<typeof options>): boolean {
+  const { workloads, machine, experiment } = settings;
+  const isNamed = workloads.includes('records');
+  const obstacle = [
+    machine !== undefined && 'with --machine, the load consists of your commands',
+    experiment !== 'none' && 'an --experiment has a load of its own',
+    isClusterGiven(settings) && 'a running cluster gets no such load',
+    workloads.length > 0 && !isNamed && '--workloads does not name records',
+  ].find((reason) => reason !== false);
+  const [flag] = [...recordFlagsOf(settings), ...(isNamed ? ['--workloads records'] : [])];
+  if (obstacle !== undefined && flag !== undefined)
+    throw badOption(`${flag} is for the load of records, but ${obstacle}`);
+  return obstacle === undefined;
+}
+
+/** Returns the workloads that run in each shard, which are all but the load of records. */
+async function workloadsOf(settings: Settings<typeof options>, machine: UserMachine | null): Promise<OpenWorkload[]> {
+  const named = logWorkloads(settings);
+  if (machine !== null) return [(context) => openMachine(machine, context)];
+  if (named.length > 0) return await loadLogWorkloads(named);
+  if (settings.workloads.length > 0 && !settings.workloads.includes('store')) return [];
+  return [hasRecords(settings) ? openPacedStore : openStore];
+}
+
+/** Returns the faults of a temporary cluster. */
+function ownFaults(settings: Settings<typeof options>, machine: UserMachine | null): FaultName[] {
+  const named = namedFaults(settings, machine) ?? [];
+  if (named.length > 0) return named;
+  return faultsFor(settings.embedded, machine).filter((name) => !MOUNTING_FAULTS.includes(name));
 }
 
 /** Starts a temporary cluster, or connects to the running cluster that the options name and prepares it for the run. */
@@ -239,8 +276,9 @@ async function openTarget(
   if (!isClusterGiven(settings))
     return await startOwnCluster({
       seed,
-      faults:
-        faults.length === 0 ? faultsFor(isEmbedded, machine).filter((name) => !MOUNTING_FAULTS.includes(name)) : faults,
+      faults: ownFaults(settings, machine),
+      parentDirectory: settings.dir && resolve(settings.dir),
+      hasRecords: hasRecords(settings),
       isEmbedded,
       shards: settings.shards,
       hasLogs: named.length > 0,
@@ -282,6 +320,7 @@ export const stress = defineCommand({
   name: 'stress',
   examples: [
     '--seconds 300 --faults kill-all,partition',
+    '--dir /mnt/nvme --block-size 4096 --rate 20000',
     '--workloads streams,groups',
     '--machine ledger.ts --calls calls.ts',
     '--cluster fleet/cluster.json --allow-reboot',
@@ -299,6 +338,9 @@ export const stress = defineCommand({
       throw badOption(
         '--shards cannot be combined with --workloads streams, whose clients use the HTTP port of one log',
       );
+    if (settings.dir !== undefined && (isClusterGiven(settings) || repeated !== 'none'))
+      throw badOption('--dir cannot be combined with --peers, --cluster or --experiment');
+    const isLoaded = hasRecords(settings);
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (settings.machine !== undefined && (settings.workloads.length > 0 || repeated !== 'none'))
       throw badOption('--machine cannot be combined with --workloads or --experiment');
@@ -306,12 +348,13 @@ export const stress = defineCommand({
     if (machine?.invariants.length === 0)
       note('only the replay is checked; to check more, export `invariants` from the module given as --calls');
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
-    const named = logWorkloads(settings);
-    const workloads = named.length === 0 ? {} : { workloads: await loadLogWorkloads(named) };
+    const workloads = await workloadsOf(settings, machine);
     const fleet = await fleetToStress(settings, machine);
+    const disk = isClusterGiven(settings) ? null : await ownDiskOf(settings, ownFaults(settings, machine));
+    const records = isLoaded && disk !== null ? recordOptionsOf(settings, seed, disk) : null;
     const directory = resolve(outDir ?? `stress-${seed}`);
     await makeEmpty(directory);
-    note(`seed ${seed}; results in ${directory}`);
+    note(`seed ${seed}; results in ${directory}${disk === null ? '' : `; the cluster's data is in ${disk.path}`}`);
     const signal = abortOnStopSignal();
     outliveTerminal();
     // The command line that repeats this run, for the report.
@@ -319,7 +362,9 @@ export const stress = defineCommand({
       `scriptorium stress --seed ${seed}`,
       ...(seconds === undefined ? [] : [`--seconds ${seconds}`]),
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
-      ...(named.length === 0 ? [] : [`--workloads ${named.join()}`]),
+      ...(settings.workloads.length === 0 ? [] : [`--workloads ${settings.workloads.join()}`]),
+      ...recordFlagsOf(settings),
+      ...(settings.dir === undefined ? [] : [sh`--dir ${settings.dir}`]),
       ...(['cluster', 'peers', 'secretFile', 'tls'] as const).flatMap((name) =>
         String(settings[name] ?? '') === '' ? [] : `--${dashed(name)} ${settings[name]}`,
       ),
@@ -337,8 +382,8 @@ export const stress = defineCommand({
       seed,
       directory,
       signal,
-      ...workloads,
-      ...(machine && { workloads: [(context) => openMachine(machine, context)] }),
+      workloads,
+      ...(records && { load: (context) => openRecords(records, { ...context, note: progress.note }) }),
       onDoubt: (doubt) => progress.note(`stress: ${doubt}`),
       onProgress: progress.update,
       onFault(fault) {

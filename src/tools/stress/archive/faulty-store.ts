@@ -16,9 +16,9 @@ import { join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { sum } from '../../../base/statistics.ts';
 import { Archive } from '../../../ops/archive/archive.ts';
+import { FOLDERS } from '../../../ops/archive/format/names.ts';
 import { prune } from '../../../ops/archive/prune.ts';
 import { openStore } from '../../../ops/archive/store/open.ts';
-import { FOLDERS } from '../../../ops/archive/format/names.ts';
 import { UNFINISHED } from '../../../ops/archive/store/store.ts';
 import { until } from '../../cluster/until.ts';
 import type { Random } from '../random.ts';
@@ -136,7 +136,9 @@ export class FaultyStore {
     const recent = (kind: keyof typeof RECENT): string[] => this.#recent(join(prefix, FOLDERS[kind]), RECENT[kind]);
     await until('an archived piece of the log', () => recent('segments')[0]);
     const ofSnapshot = recent(random.pick(['snapshots', 'parts'] as const));
-    this.#forGood.push(...[random.pick(recent('segments')), ...ofSnapshot].map(hurt).map(({ path, after }) => ({ path, after })));
+    this.#forGood.push(
+      ...[random.pick(recent('segments')), ...ofSnapshot].map(hurt).map(({ path, after }) => ({ path, after })),
+    );
     const dataBlobs: ReturnType<typeof hurt>[] = [];
     for (const path of random.subset(recent('dataBlobs'), SHARE_OF_DATA_BLOBS).toReversed())
       if (sum(dataBlobs.map(({ before }) => before.length)) < ENOUGH_DAMAGED_BYTES) dataBlobs.push(hurt(path));

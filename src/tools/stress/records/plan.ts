@@ -37,7 +37,8 @@ export const batchOf = (blockSize: number): number => Math.ceil(BLOB_BLOCK_BYTES
 
 export const meanBatchOf = ({ blockSizes }: Sizes): number => mean(blockSizes.map(batchOf));
 
-export const meanAppendBytesOf = ({ blockSizes }: Sizes): number => mean(blockSizes.map((size) => size * batchOf(size)));
+export const meanAppendBytesOf = ({ blockSizes }: Sizes): number =>
+  mean(blockSizes.map((size) => size * batchOf(size)));
 
 export const meanRecordBytesOf = (sizes: Sizes): number => meanAppendBytesOf(sizes) / meanBatchOf(sizes);
 

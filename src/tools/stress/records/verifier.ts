@@ -156,7 +156,8 @@ export class Verifier {
       const page = decodeReadTokenPage(answer);
       const { firstIndex, nextIndex } = decodePageHead(page?.head ?? answer);
       expected.checkEnd(nextIndex, endBefore);
-      if (firstIndex > from) throw new WrongAnswer(`the log ${expected.name} has lost its records before ${firstIndex}`);
+      if (firstIndex > from)
+        throw new WrongAnswer(`the log ${expected.name} has lost its records before ${firstIndex}`);
       end = Math.min(end, nextIndex);
       for (const step of stepsOf(page?.extents ?? [], end))
         await this.#copies.read(step, (extent, records) => this.#checkExtent(extent, records, cursor, end));

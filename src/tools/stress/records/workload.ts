@@ -232,7 +232,12 @@ class RecordWorkload implements Workload {
   /** The load generator counts appends, because their numbers of records differ. */
   #runLoad(options: Pick<LoadOptions, 'rate' | 'seconds' | 'warmupSeconds'>): Promise<Recorded> {
     const target = { caller: () => this.#append.bind(this), acknowledged() {} };
-    return runLoad(target, { ...options, queueDepth: this.#options.queueDepth, batch: 1, signal: this.#stopping.signal });
+    return runLoad(target, {
+      ...options,
+      queueDepth: this.#options.queueDepth,
+      batch: 1,
+      signal: this.#stopping.signal,
+    });
   }
 
   async #append(number: number, startMillis: number): Promise<void> {
@@ -250,7 +255,14 @@ class RecordWorkload implements Workload {
     try {
       const outcome = this.#noteAnswer(expected, sequence, answer);
       const bytes = records.length * expected.blockSize;
-      const call = { isWrite: true, startMillis, endMillis: performance.now(), outcome, records: records.length, bytes };
+      const call = {
+        isWrite: true,
+        startMillis,
+        endMillis: performance.now(),
+        outcome,
+        records: records.length,
+        bytes,
+      };
       if (startMillis >= this.#startMillis) this.#context.observe(call, shard);
     } catch (error) {
       // The load generator would drop the error of an append that ends after the load.
