@@ -16,11 +16,11 @@ export function conditionsOf({ faults, unfinishedFault }: StressResult): string 
   return `with ${formatCounted(count, faults[0]?.name === 'outage' ? 'outage' : 'fault')}`;
 }
 
-function doubtsOf({ noise, missedFaults, verdict, isFinished }: StressResult): string[] {
+function doubtsOf({ doubts = [], noise, missedFaults, verdict, isFinished }: StressResult): string[] {
   const remedy = verdict === 'valid' ? ' Without --seconds, each fault comes once.' : '';
   const missed = `${formatCounted(missedFaults.length, 'fault')} did not come${isFinished ? '' : ' yet'}`;
   const isOpen = missedFaults.length > 0 && verdict !== 'invalid';
-  return [...doubtsAbout(noise), ...(isOpen ? [`${missed}: ${missedFaults.join(', ')}.${remedy}`] : [])];
+  return [...doubts, ...doubtsAbout(noise), ...(isOpen ? [`${missed}: ${missedFaults.join(', ')}.${remedy}`] : [])];
 }
 
 function verdictTile({ verdict, report, isFinished }: StressResult, hasDoubts: boolean): Tile {

@@ -65,7 +65,7 @@ const SMALL_DATA_BLOBS = { flushBytes: 256 * 1024, flushMillis: 500 };
 const SHARDED_ELECTION_MILLIS = 1000;
 
 /** The load of records gets data blobs of the usual size. They come sooner, because a copy is verified only in one. */
-const EARLY_DATA_BLOBS = { flushMillis: 2000 };
+export const EARLY_DATA_BLOBS = { flushMillis: 2000 };
 
 const flushingOf = ({ hasRecords, hasLogs }: OwnClusterOptions) =>
   hasRecords ? EARLY_DATA_BLOBS : hasLogs ? SMALL_DATA_BLOBS : undefined;
@@ -81,7 +81,7 @@ function snapshotLogMibOf({ hasRecords, shards = 1 }: OwnClusterOptions, hasArch
   return hasArchive ? SNAPSHOT_LOG_MIB.frequent : undefined;
 }
 
-const LOGS_AND_STORE = { module: new URL('records/machine.js', import.meta.url) };
+export const LOGS_AND_STORE = { module: new URL('records/machine.js', import.meta.url) };
 const PRUNE_MILLIS = 10_000;
 
 /** Prunes the archive at intervals. The returned function stops that, and resolves when nothing is being deleted. */

@@ -83,6 +83,8 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   readonly gaps: Timeline['gaps'];
   /** False in a result that was saved while the run went on. Such a result is never `valid`. */
   readonly isFinished: boolean;
+  /** See `Target.doubts`. */
+  readonly doubts?: readonly string[];
   /** The faults that were asked for, but never began. */
   readonly missedFaults: readonly FaultName[];
   /** The fault from which the cluster had not recovered yet. It is not among `faults`. */
@@ -127,6 +129,7 @@ class Stress {
     const { signal, onDoubt, load } = this.#options;
     const timers: NodeJS.Timeout[] = [];
     try {
+      for (const doubt of this.#target.doubts ?? []) onDoubt?.(doubt);
       await this.#hosts.open();
       if (onDoubt) for (const doubt of await doubtsAtStart(this.#hosts)) onDoubt(doubt);
       await this.#open();
@@ -143,7 +146,7 @@ class Stress {
       // Check the last phase even if the cluster did not recover: the answers given until then may have been wrong.
       if (this.#verdict !== 'invalid') await this.#unlessItFails(() => this.#closePhase((it) => it.finish()));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain(this.#target));
-      for (const shard of new Set([0, ...this.#shards]))
+      for (const shard of this.#target.verify ? [0] : new Set([0, ...this.#shards]))
         if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs(shard));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#restore());
       this.#step = "the check of the cluster's health";
@@ -157,6 +160,8 @@ class Stress {
       await this.#saved;
       await this.#each((it) => it.close(this.#verdict === 'valid'));
     }
+    this.#step = "the removal of the run's data";
+    if (this.#verdict === 'valid') await this.#unlessItFails(async () => this.#target.cleanUp?.());
     return this.#result(true);
   }
 
@@ -173,6 +178,7 @@ class Stress {
       stats: { ...sumOfStats(this.#workloads.map((it) => it.stats())), ...this.#target.stats?.(), ...this.#restored },
       phases: this.#phases,
       faults: this.#faults,
+      doubts: this.#target.doubts ?? [],
       missedFaults: this.#schedule.missed,
       unfinishedFault: this.#schedule.current,
       gaps,

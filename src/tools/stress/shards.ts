@@ -10,7 +10,8 @@ import type { OpenWorkload, Workload, WorkloadContext } from './workload.ts';
 
 /** Opens `open` in one shard of several. Its histories go into a folder of their own, and its failures name the shard. */
 export async function openInShard(open: OpenWorkload, context: WorkloadContext, shard: number): Promise<Workload> {
-  if (shard === 0) return await open(context);
+  if ((context.target.shards ?? [0]).length === 1)
+    return await open({ ...context, target: inShard(context.target, shard) });
   const directory = join(context.directory, labelOf(shard));
   mkdirSync(directory, { recursive: true });
   const workload = await open({

@@ -75,16 +75,20 @@ export interface Target extends Servers {
   readonly prefix: string;
   /** Absent if the run injects no faults, and only watches for outages. */
   readonly faults?: TargetFaults;
+  /** The reasons why a run on this target shows less than the user may expect. */
+  readonly doubts?: readonly string[];
   readonly hostNames?: HostNames;
   /** Restores the archive into a new cluster, and calls `check` on that cluster. Present only with an archive. */
   restore?(check: (restored: Servers) => Promise<void>): Promise<Stats>;
-  /** Runs `scriptorium verify` on a host of the cluster, so that the logs need not be sent to this machine. */
+  /** Runs `scriptorium verify` for all shards on a host of the cluster, so that the logs need not be sent to this machine. */
   verify?(): Promise<Finished>;
   /**
    * Checks the state in which the run leaves the cluster. For a fleet, which outlives the run, `scriptorium status` must
    * report a healthy cluster. For embedded nodes, the voters must be exactly the listed nodes.
    */
   healthy?(): Promise<void>;
+  /** Removes the run's data once its clients have closed, and checks the health again. Called only in a valid run. */
+  cleanUp?(): Promise<void>;
   stats?(): Stats;
   end(): Promise<void>;
 }

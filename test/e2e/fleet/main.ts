@@ -20,6 +20,7 @@ import type { Host } from './host.ts';
 import { Hosts, type HostsOptions } from './hosts.ts';
 import { CLUSTER, Operator, secondsSince } from './operator.ts';
 import { lostConnection, movedLead, options } from './options.ts';
+import { records } from './records.ts';
 import { isolate } from './shell.ts';
 import { activityOn, everythingOn } from './traces.ts';
 import { tuned } from './tuned.ts';
@@ -243,6 +244,7 @@ async function liarIsFound(hosts: Hosts): Promise<void> {
 const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise<void> }>> = {
   guide: { hasOnlySsh: true, run: guide },
   'guide-machine': { hasOnlySsh: true, run: guideWithMachine },
+  records: { hasOnlySsh: true, run: records },
   options: { hasOnlySsh: true, run: options },
   moved: { hasOnlySsh: true, run: movedLead },
   disconnected: { hasOnlySsh: true, run: lostConnection },

@@ -15,6 +15,7 @@ import type { FaultName } from '../../../src/tools/stress/faults.ts';
 import { applyUnderLease, UNLESS_REMOVED, withFaultsInjected } from '../../../src/tools/stress/fleet/arming.ts';
 import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
 import { type Inventory, takeInventory } from '../../../src/tools/stress/fleet/inventory.ts';
+import { doubtsAboutPath } from '../../../src/tools/stress/fleet/load-path.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 /** This machine, with a shell in place of ssh. */
@@ -138,4 +139,21 @@ test('the default faults leave out, with a reason, each fault that a host cannot
     leftOut({ ...able, sudo: null }, true).replace(/:.*/g, ''),
     'partition\none-way\nslow-link\nslow-disk\npower-loss',
   );
+});
+
+test('the path to a fleet is named as the limit only if it carries less than is wanted', () => {
+  const mebibyte = 2 ** 20;
+  const doubtOf = (mebibytes: number, roundTripMicros: number, rate: number | null = null): string => {
+    const links = [mebibytes, 900].map((it) => ({
+      bytesPerSecond: it * mebibyte,
+      roundTripMicros,
+      isLowerBound: false,
+    }));
+    const path = { links, fleetBytesPerSecond: 400 * mebibyte, isTunnelled: true };
+    return doubtsAboutPath(path, { rate, blockSizes: [mebibyte], queueDepth: 4 }).join();
+  };
+  assert.match(doubtOf(20, 100), /^The ssh tunnels limit the load to at most 20 MiB.s; .* take 400 MiB.s\. Run stress/);
+  assert.match(doubtOf(500, 100_000), /at most 40 MiB.s; .* Raise --queue-depth/);
+  assert.match(doubtOf(20, 100, 30), /--rate asks for 30 MiB.s/);
+  assert.deepEqual([doubtOf(500, 100), doubtOf(20, 100, 10)], ['', '']);
 });

@@ -30,11 +30,12 @@ import {
   MOUNTING_FAULTS,
   whyUnsupported,
 } from '../../../tools/stress/faults.ts';
-import { healFleet, stressFleet } from '../../../tools/stress/fleet/fleet-target.ts';
+import { healFleet, smallestDiskOf, stressFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { headlineOf } from '../../../tools/stress/headline.ts';
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
+import type { RecordOptions } from '../../../tools/stress/records/plan.ts';
 import { openRecords } from '../../../tools/stress/records/workload.ts';
 import { writeReport } from '../../../tools/stress/report-page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
@@ -120,6 +121,10 @@ const EXIT_CODES: Readonly<Record<StressResult['verdict'], number>> = {
   invalid: EXIT.foundWrong,
   unknown: EXIT.failed,
 };
+
+const WITHOUT_RECORDS =
+  'The load of records does not run on this cluster, since its workers would have to be restarted. So this run checks ' +
+  'answers, but does not stress the disks. Run `bench` beside it for that.';
 
 /** How many times an experiment reports its progress, at most. */
 const PROGRESS_LINES = 20;
@@ -233,13 +238,15 @@ function logWorkloads(settings: Settings<typeof options>): (typeof LOG_WORKLOADS
 }
 
 /** Returns whether the run has the load of records. Throws BAD_OPTION if it has none, and an option asks for it. */
-function hasRecords(settings: Settings<typeof options>): boolean {
+function hasRecords(settings: Settings<typeof options>, fleet: Fleet | null): boolean {
   const { workloads, machine, experiment } = settings;
   const isNamed = workloads.includes('records');
   const obstacle = [
     machine !== undefined && 'with --machine, the load consists of your commands',
     experiment !== 'none' && 'an --experiment has a load of its own',
-    isClusterGiven(settings) && 'a running cluster gets no such load',
+    isClusterGiven(settings) &&
+      fleet === null &&
+      'a running cluster gets no such load, unless it is a fleet under faults',
     workloads.length > 0 && !isNamed && '--workloads does not name records',
   ].find((reason) => reason !== false);
   const [flag] = [...recordFlagsOf(settings), ...(isNamed ? ['--workloads records'] : [])];
@@ -249,12 +256,16 @@ function hasRecords(settings: Settings<typeof options>): boolean {
 }
 
 /** Returns the workloads that run in each shard, which are all but the load of records. */
-async function workloadsOf(settings: Settings<typeof options>, machine: UserMachine | null): Promise<OpenWorkload[]> {
+async function workloadsOf(
+  settings: Settings<typeof options>,
+  machine: UserMachine | null,
+  isLoaded: boolean,
+): Promise<OpenWorkload[]> {
   const named = logWorkloads(settings);
   if (machine !== null) return [(context) => openMachine(machine, context)];
   if (named.length > 0) return await loadLogWorkloads(named);
   if (settings.workloads.length > 0 && !settings.workloads.includes('store')) return [];
-  return [hasRecords(settings) ? openPacedStore : openStore];
+  return [isLoaded ? openPacedStore : openStore];
 }
 
 /** Returns the faults of a temporary cluster. */
@@ -269,6 +280,7 @@ async function openTarget(
   settings: Settings<typeof options>,
   { fleet, seed, directory }: { readonly fleet: Fleet | null; readonly seed: number; readonly directory: string },
   machine: UserMachine | null,
+  records: RecordOptions | null,
 ): Promise<Target> {
   const { cluster, allowReboot, allowRandomCommands, embedded: isEmbedded } = settings;
   const faults = namedFaults(settings, machine) ?? [];
@@ -278,7 +290,7 @@ async function openTarget(
       seed,
       faults: ownFaults(settings, machine),
       parentDirectory: settings.dir && resolve(settings.dir),
-      hasRecords: hasRecords(settings),
+      hasRecords: records !== null,
       isEmbedded,
       shards: settings.shards,
       hasLogs: named.length > 0,
@@ -286,34 +298,27 @@ async function openTarget(
       machine,
       directory,
     });
-  if (fleet !== null) await healFleet(fleet);
   const { contacts, tls: certificates } = await reachCluster({ ...settings, workers: [] });
   const joined = await joinCluster(cluster, contacts, certificates, machine);
   const onLeftOut = (fault: FaultName, reason: string): void => note(`skipping the fault ${fault}: ${reason}`);
-  const target =
-    fleet === null
-      ? joined
-      : await stressFleet(fleet, contacts, joined, {
-          seed,
-          faults,
-          allowReboot,
-          allowRandomCommands,
-          onLeftOut,
-          onWaiting: note,
-        });
-  if (fleet === null) note('this run injects no faults; inject them yourself while it runs');
-  if (machine?.canSnapshot ?? fleet !== null) {
+  const compact = async (): Promise<void> => {
+    if (!(machine?.canSnapshot ?? fleet !== null)) return;
     note('taking a snapshot, so that restarts and replays can skip the entries written before this run');
     const compacted = takeSnapshot(contacts).then((snapshot) => compactLog(contacts, snapshot));
-    await compacted.catch(async (error) => {
+    await compacted.catch((error) => {
       if (machine === null) return; // without a snapshot, restarts just take longer
-      await target.end();
       throw withOutcome(error, 'No call was sent: without a snapshot, the replay could include commands of older code');
     });
+  };
+  if (machine === null && records === null)
+    note(`the run's keys contain ${joined.prefix}; a valid run removes them, but they stay in the log`);
+  if (fleet !== null) {
+    const chosen = { seed, faults, records, allowReboot, allowRandomCommands };
+    return await stressFleet(fleet, contacts, joined, { ...chosen, compact, onLeftOut, onWaiting: note });
   }
-  if (machine === null)
-    note(`writing keys that contain ${target.prefix}; a valid run removes them, but they stay in the log`);
-  return target;
+  note('this run injects no faults; inject them yourself while it runs');
+  await compact();
+  return { ...joined, doubts: machine === null && settings.workloads.length === 0 ? [WITHOUT_RECORDS] : [] };
 }
 
 export const stress = defineCommand({
@@ -340,18 +345,19 @@ export const stress = defineCommand({
       );
     if (settings.dir !== undefined && (isClusterGiven(settings) || repeated !== 'none'))
       throw badOption('--dir cannot be combined with --peers, --cluster or --experiment');
-    const isLoaded = hasRecords(settings);
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (settings.machine !== undefined && (settings.workloads.length > 0 || repeated !== 'none'))
       throw badOption('--machine cannot be combined with --workloads or --experiment');
     const machine = await machineOf(settings, seed);
     if (machine?.invariants.length === 0)
       note('only the replay is checked; to check more, export `invariants` from the module given as --calls');
+    const fleet = repeated === 'none' ? await fleetToStress(settings, machine) : null;
+    const isLoaded = hasRecords(settings, fleet);
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
-    const workloads = await workloadsOf(settings, machine);
-    const fleet = await fleetToStress(settings, machine);
+    const workloads = await workloadsOf(settings, machine, isLoaded);
+    if (fleet !== null) await healFleet(fleet);
     const disk = isClusterGiven(settings) ? null : await ownDiskOf(settings, ownFaults(settings, machine));
-    const records = isLoaded && disk !== null ? recordOptionsOf(settings, seed, disk) : null;
+    const records = isLoaded ? recordOptionsOf(settings, seed, disk ?? (await smallestDiskOf(fleet!))) : null;
     const directory = resolve(outDir ?? `stress-${seed}`);
     await makeEmpty(directory);
     note(`seed ${seed}; results in ${directory}${disk === null ? '' : `; the cluster's data is in ${disk.path}`}`);
@@ -377,7 +383,7 @@ export const stress = defineCommand({
     ].join(' ');
     const progress = runProgress();
     const save = (result: StressResult): Promise<void> => writeReport(directory, result, seed, again);
-    const result = await runStress(await openTarget(settings, { fleet, seed, directory }, machine), {
+    const result = await runStress(await openTarget(settings, { fleet, seed, directory }, machine, records), {
       seconds,
       seed,
       directory,

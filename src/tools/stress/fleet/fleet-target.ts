@@ -12,22 +12,30 @@ import { until } from '../../cluster/until.ts';
 import type { Fleet } from '../../fleet/fleet.ts';
 import { foreignData } from '../../fleet/foreign-data.ts';
 import { untilHealthy, workersOf } from '../../fleet/health.ts';
+import type { Progress } from '../../fleet/host.ts';
 import { quote } from '../../fleet/shell.ts';
 import { FAULT_NAMES, type FaultName } from '../faults.ts';
 import { Random } from '../random.ts';
+import type { RecordOptions } from '../records/plan.ts';
 import type { Target } from '../target.ts';
 import { runOn, undoLeftovers } from './arming.ts';
 import { FLEET_FAULTS, RECOVERY_MILLIS } from './faults.ts';
 import { type Inventory, obstacleOf, takeInventory, tool } from './inventory.ts';
+import { doubtsAboutPath, measurePath } from './load-path.ts';
+import { startRecordMachine, whyNoRecords } from './record-machine.ts';
 
 export interface FleetOptions {
   /** Seeds the random choices of the faults. */
   readonly seed: number;
   /** The faults to inject. If the list is empty, the run uses all faults that the hosts support. */
   readonly faults: readonly FaultName[];
+  /** The load of records, if the run has one. */
+  readonly records?: RecordOptions | null;
   readonly allowReboot: boolean;
   /** True if the user has declared the cluster's data disposable. The check for existing data is then skipped. */
   readonly allowRandomCommands?: boolean;
+  /** Shortens the log. Called once the fleet is known to hold no data of a user, and before any server restarts. */
+  readonly compact?: () => Promise<void>;
   readonly onLeftOut: (fault: FaultName, reason: string) => void;
   readonly onWaiting: (text: string) => void;
 }
@@ -97,6 +105,39 @@ export async function healFleet(fleet: Fleet): Promise<void> {
   if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
 }
 
+/** Describes the disk of the host with the least free space. */
+export async function smallestDiskOf({ hosts }: Fleet) {
+  const disks = hosts.map(async (host) => {
+    const printed = await runOn(host, 'read the free space', `echo $(($(stat -f -c '%a * %S' ${quote(host.root)})))`);
+    return { name: `the disk of ${host.name}`, freeBytes: Number(printed.trim().split('\n').at(-1)), scribes: 1 };
+  });
+  return (await allEnded(disks).catch(unreachable)).toSorted((left, right) => left.freeBytes - right.freeBytes)[0]!;
+}
+
+/** Prepares the fleet for the load of records, and returns the fields of the target that this changes. */
+async function prepareForRecords(
+  fleet: Fleet,
+  contacts: Contacts,
+  { tls }: Target,
+  { records, onWaiting }: FleetOptions,
+): Promise<Partial<Target>> {
+  if (!records) return {};
+  const harm = whyNoRecords((await findLeader(contacts)).status);
+  if (harm !== null)
+    throw refusal(
+      'BAD_OPTION',
+      `this fleet cannot take the load of records, because ${harm}`,
+      'leave the load out with --workloads store',
+    );
+  const doubts = doubtsAboutPath(await measurePath(contacts, tls), records);
+  onWaiting('restarting the workers with a temporary state machine for the records');
+  const progress: Progress = (_, text) => onWaiting(text);
+  const { shard, remove } = await startRecordMachine(fleet, contacts, progress);
+  const end = (): Promise<void> => remove().catch(({ message }) => onWaiting(message));
+  await untilCaughtUp(fleet, { ...contacts, shard }).catch((error) => end().then(() => unreachable(error)));
+  return { shards: [shard], isStoreShared: true, doubts, cleanUp: remove, end };
+}
+
 /**
  * Returns a target that injects faults into the fleet.
  * @param joined - The same cluster as a target without faults, from `joinCluster` (../running-cluster.ts).
@@ -119,8 +160,14 @@ export async function stressFleet(
   // A power loss has two variants that alternate: with and without frozen disks (`losePower` in faults.ts). List the
   // fault twice, so that both variants occur.
   if (faults.includes('power-loss')) faults.push('power-loss');
+  await options.compact?.();
+  const prepared = await prepareForRecords(fleet, contacts, joined, options);
+  // A fault that aims at the leader takes the leader of the shard that has the load.
+  const [shard = 0] = prepared.shards ?? [];
+  const loaded = { ...contacts, shard };
   return {
     ...joined,
+    ...prepared,
     workers: workersOf(fleet),
     verify: () => fleet.hosts[0]!.scriptorium(['verify', '--cluster', 'cluster.json']),
     healthy: () => untilHealthy(fleet, fleet.hosts[0]!, (_, text) => options.onWaiting(text)),
@@ -132,9 +179,12 @@ export async function stressFleet(
       inject(name, earlier) {
         const random = new Random(options.seed + earlier.length + 1);
         const round = earlier.filter((fault) => fault.name === name).length;
-        return FLEET_FAULTS[name]!.strike({ fleet, contacts, inventories, random, round });
+        return FLEET_FAULTS[name]!.strike({ fleet, contacts: loaded, inventories, random, round });
       },
-      caughtUp: () => untilCaughtUp(fleet, contacts),
+      async caughtUp() {
+        await untilCaughtUp(fleet, contacts);
+        if (shard !== 0) await untilCaughtUp(fleet, loaded);
+      },
     },
   };
 }
