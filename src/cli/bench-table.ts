@@ -1,14 +1,14 @@
 /**
- * Formats the report of a benchmark for a terminal. A report has tables of measurements, and headline results ("tiles")
- * such as the highest throughput. The headline results are printed after the tables, so that they stay on the screen.
+ * Formats the reports of the measuring commands for a terminal. A report begins with its headline: the doubts, the
+ * verdict, the main result and its limit. By default a report fits one screen of 80 columns and 24 lines.
  */
 
 import { formatCounted } from '../base/format.ts';
 import { isNumberColumn, unbroken } from '../ops/web/browser/data.ts';
 import type { Headline, Table, Tile } from '../ops/web/report-page.ts';
 import type { BenchRun } from '../tools/bench/run.ts';
-import { headingOf, ratiosOf, tablesOf } from '../tools/bench/run-table.ts';
-import { tilesOf, warningsOf } from '../tools/bench/summary.ts';
+import { headingOf, limitsOf, ratiosOf, resultsTable, subjectOf, tablesOf } from '../tools/bench/run-table.ts';
+import { headlineOf, noticesOf } from '../tools/bench/summary.ts';
 import { formatTable, printable } from './output.ts';
 
 /** Width in characters at which text is wrapped. */
@@ -16,9 +16,10 @@ const COLUMNS = 80;
 /** The lines of a standard terminal, without one for the next prompt. */
 const LINES = 23;
 
-/** Formats a table as text. Numbers are aligned to the right, and columns without any text are left out. */
+/** Formats a table. Numbers are aligned to the right, and empty columns are left out. A heading may have two lines. */
 export function describeTable({ head, rows }: Table): string {
-  const all = [head, ...rows];
+  const [upper = [], lower = []] = [-2, -1].map((line) => head.map((name) => name.split('\n').at(line) ?? ''));
+  const all = [...(upper.some(Boolean) ? [upper] : []), lower, ...rows];
   const columns = [...head.keys()].filter((at) => rows.some((row) => row[at]));
   const widthOf = (at: number): number =>
     at > 0 && isNumberColumn(rows, at) ? Math.max(...all.map((row) => row[at]?.length ?? 0)) : 0;
@@ -70,17 +71,39 @@ export function describeScreen(headline: Headline, below: readonly string[], fla
   }
 }
 
-/** Formats the whole report of one run of `bench`. */
-export function describeRun(run: BenchRun): string {
-  const tiles = tilesOf(run);
+/** Formats a table with its title and its note. An empty table gives no text. */
+export const describeTitled = (table: Table): string =>
+  table.rows.length === 0
+    ? ''
+    : [describeSentences([table.title]), describeTable(table), describeSentences([table.note ?? ''])]
+        .join('\n')
+        .trimEnd();
+
+/** A table with more lines than this leaves too little of the screen for a headline. */
+const TABLE_LINES = 14;
+
+/** Formats a headline with its table. A long table comes first, so that it does not push the headline off the screen. */
+export const describeBrief = (headline: Headline, table: string): string =>
+  table.split('\n').length > TABLE_LINES
+    ? paragraphs([table, describeScreen(headline, [], '--details')])
+    : describeScreen(headline, [table], '--details');
+
+/** Formats the report of one run of `bench`: one screen, or everything if `hasDetails` is set. */
+export function describeRun(run: BenchRun, hasDetails = false): string {
+  const results = resultsTable(run);
+  const whole = headlineOf(run);
+  const hasTable = results.rows.length > 0;
+  // The table has the results of all further tiles.
+  const headline = hasTable ? { ...whole, tiles: whole.tiles.slice(0, 2) } : whole;
+  const setup = hasDetails ? `${headingOf(run)}.` : `${subjectOf(run)}. --details shows more.`;
+  const table = hasTable
+    ? `${describeTable(results)}\n${describeSentences([...ratiosOf(run), results.note ?? '', setup])}`
+    : describeSentences([setup]);
+  if (!hasDetails) return describeBrief(headline, table);
   return paragraphs([
-    describeSentences([headingOf(run)]),
-    ...tablesOf(run)
-      .filter(({ rows }) => rows.length > 0)
-      .map((table) => `${describeTable(table)}\n${describeSentences([table.note ?? ''])}`.trimEnd()),
-    describeSentences(ratiosOf(run)),
-    describeTiles(tiles.filter(({ isWide }) => isWide)),
-    describeTiles(tiles.filter(({ isWide }) => !isWide)),
-    describeSentences(warningsOf(run)),
+    describeHeadline(headline),
+    table,
+    describeSentences([...limitsOf(run), ...noticesOf(run)]),
+    ...tablesOf(run).map(describeTitled),
   ]);
 }

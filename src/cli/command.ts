@@ -40,6 +40,7 @@ export const EXIT = {
   environment: 4,
   foundWrong: 5,
   refusedCall: 6,
+  inconclusive: 7,
 } as const;
 
 /** The exit code for each error code. An error code that is not listed gives `EXIT.failed`. */

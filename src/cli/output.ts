@@ -78,11 +78,11 @@ export function progressLine(): { update(text: string): void; end(): void } {
 }
 
 /** In a file or a pipe, each pause between two lines of `runProgress` is `growth` times as long as the previous pause. */
-const PROGRESS_PAUSE = { firstMillis: 2000, growth: 3, longestMillis: 300_000 };
+const PROGRESS_PAUSE = { firstMillis: 4000, growth: 3, longestMillis: 300_000 };
 
 /**
  * Shows the progress of a long run. A terminal gets one line, which `update` overwrites and `end` erases. A file or a
- * pipe gets only a few of the updates: five in the first two minutes, and later one every five minutes.
+ * pipe gets only a few of the updates: four in the first two minutes, and later one every five minutes.
  * `note` prints a line that stays.
  */
 export function runProgress(

@@ -15,7 +15,7 @@ Settings, in order of precedence: a flag (worker --listen), its environment
   variable (SCRIPTORIUM_WORKER_LISTEN), the --config file, the default.
 Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data,
   4 environment (port, disk, network), 5 ran and found something wrong,
-  6 the state machine refused the call.`;
+  6 the state machine refused the call, 7 too noisy to tell.`;
 
 /** Maps a flag that users often guess to the option that they probably mean. Used in the error for an unknown flag. */
 const MEANT: readonly (readonly [flag: string, option: string])[] = [

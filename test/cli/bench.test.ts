@@ -20,7 +20,7 @@ test('bench verifies every write and leaves only the requested reports behind', 
   ]);
   const load = ['--workload', 'journal', '--queue-depth', '8,64', '--seconds', '1', '--warmup-seconds', '0'];
   const stdout = await succeed('bench', ...load, ...files, '--dir', folder, '--allow-buffered');
-  const [, found, written] = /^Verdict +✓ Verified: ([\d,]+) of ([\d,]+) acknowledged writes found/m.exec(stdout) ?? [];
+  const [, found, written] = /^Verdict .* ([\d,]+) of\s+([\d,]+)\s+acknowledged\s+writes\s+found/m.exec(stdout) ?? [];
   assert.ok(found !== undefined && found !== '0' && found === written, stdout);
   assert.deepEqual(readdirSync(folder).sort(), ['run.hlog', 'run.html', 'run.json']);
   const report = JSON.parse(readFileSync(join(folder, 'run.json'), 'utf8'));
@@ -36,11 +36,12 @@ test('bench without a given load prints the same search results in the terminal 
   // The exit code is not checked. On a busy machine, such short loads may give no result, and bench then exits with 5.
   const { stdout, stderr } = await scriptorium('bench', ...flags.split(' '), '--html', page);
   const html = readFileSync(page, 'utf8').replaceAll('\u00a0', ' ');
-  for (const label of ['One write, p50', 'Highest rate, 1 per call', 'Written', 'Read']) {
-    const [, value] = new RegExp(`^${label} +(.*?):`, 'm').exec(stdout) ?? assert.fail(stdout + stderr);
-    assert.ok(html.includes(`${label}</div><div class="value">${value}<`), `${label}: ${value}`);
-    assert.ok(stdout.includes(`Limit: ${label.toLowerCase()}`));
+  const words = (text: string): string => text.replaceAll(/(<[^>]*>|\s)+/g, ' ');
+  for (const label of ['maximum rate', 'p99 ≤ 1 s', 'queue depth 1', 'large writes', 'large reads']) {
+    const [row] = new RegExp(`^${label} .*`, 'm').exec(stdout) ?? assert.fail(stdout + stderr);
+    assert.ok(words(html).includes(words(row)), row);
   }
+  assert.equal(stdout.match(/^Limit /gm)?.length, 1, stdout);
 });
 
 // `bench compare` prints a table, and exits with a code that a CI build can act on.
@@ -58,8 +59,15 @@ test('bench compare exits with 5 when a regression exceeds --fail-below', async 
   const slower = await reportOf('after.json', 15);
   const failed = await scriptorium('bench', 'compare', before, slower, '--fail-below', '0.9');
   assert.equal(failed.code, 5, failed.stderr);
-  assert.match(failed.stdout, /^after +15\.2 ms +1\.49 ×, worse /m);
-  assert.match(failed.stdout, /^failed: after: Latency, p99: queue depth 64.* instead of 10\.2 ms$/m);
+  assert.match(failed.stdout, /^Verdict +✗ Failed: after: "Latency/);
+  assert.match(failed.stdout, /^Latency, p99 +10\.2 ms +15\.2 ms +1\.49 +failed +1,200$/m);
+});
+
+test('bench compare exits with 7 when noise leaves a result on both sides of --fail-below', async () => {
+  const reports = [await reportOf('before.json', 10), await reportOf('after.json', 11.125)];
+  const { code, stdout } = await scriptorium('bench', 'compare', ...reports, '--fail-below', '0.9');
+  assert.match(stdout, /^Verdict +! Too noisy to tell/);
+  assert.equal(code, 7);
 });
 
 test('bench compare succeeds when both reports are the same', async () => {

@@ -242,7 +242,7 @@ describe('dev', { timeout: 300_000 }, () => {
       path,
     );
     const report = JSON.parse(readFileSync(path, 'utf8'));
-    assert.equal(report.schema, 5);
+    assert.equal(report.schema, 6);
     assert.equal(report.steps[0].load.workload, 'set');
     const { environment } = report;
     const [{ result }] = report.steps;

@@ -18,7 +18,7 @@ describe('a command that receives SIGINT', () => {
   const bench = ['bench', '--dir', folder, '--scribe-count', '1', '--allow-buffered', ...load];
 
   test('bench reports what it has measured, and removes its cluster', async () => {
-    const { code, stdout } = await interrupted(/^\d+ s {2}queue depth 1/, ...bench, ...ports);
+    const { code, stdout } = await interrupted(/^\d+ s {2}1 of 2, queue depth 1: /, ...bench, ...ports);
     assert.equal(code, 1);
     assert.match(stdout, /^queue depth 1 +[\d,]+ .*[\d.]+ [µm]?s/m);
     assert.doesNotMatch(stdout, /^queue depth 512/m);
@@ -26,7 +26,7 @@ describe('a command that receives SIGINT', () => {
   });
 
   test('bench prints no report if it has measured nothing yet', async () => {
-    const { code, stdout, stderr } = await interrupted(/^bench 1\/2: /, ...bench, ...ports);
+    const { code, stdout, stderr } = await interrupted(/^0 s {2}1 of 2/, ...bench, ...ports);
     assert.match(stderr, /^scriptorium: ABORTED: stopped before (any|the) load was measured/m);
     assert.deepEqual([code, stdout], [1, '']);
     assert.deepEqual(readdirSync(folder), []);

@@ -8,10 +8,14 @@ import type { BenchReport } from './report.ts';
 
 export interface Answer {
   /**
-   * A label, a colon, and the conditions of the measurement, such as `One write, p50: 256 B`. Answers of two runs are
+   * A label, a colon, and the conditions of the measurement, such as `Written: records of 64 KiB`. Answers of two runs are
    * compared only if their names are equal.
    */
   readonly name: string;
+  /** Which result of a search this answer is. Absent for fixed and sustained loads. */
+  readonly kind?: 'maximum' | 'within-p99' | 'queue-depth-1' | 'written' | 'read';
+  /** The number of calls behind a latency. Absent for other units. */
+  readonly samples?: number;
   readonly unit: 'writes/s' | 'bytes/s' | 'µs';
   readonly value: number;
   /** The 95 % confidence interval of `value`. Null if the measurement was too short. */
@@ -58,5 +62,6 @@ export function answerOf(name: string, metric: 'writes/s' | 'bytes/s' | 'p50' | 
     ? result.latencyMicros[metric]
     : result.throughput * (metric === 'bytes/s' ? load.blockSize : 1);
   const seconds = result.perSecond.map((it) => (isLatency ? it[`${metric}Micros`] : it.acknowledged));
-  return { name, unit: isLatency ? 'µs' : metric, value, range: rangeOf(value, seconds), time, limit };
+  const answer = { name, value, range: rangeOf(value, seconds), time, limit };
+  return isLatency ? { ...answer, unit: 'µs', samples: result.latencyMicros.count } : { ...answer, unit: metric };
 }

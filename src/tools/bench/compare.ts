@@ -2,14 +2,17 @@
  * Compares the reports of several runs of `scriptorium bench`, and distinguishes real differences from noise. The first
  * run is the baseline. The headline results that are compared are called answers (see answer.ts).
  */
+import { isDeepStrictEqual } from 'node:util';
+import { formatCount } from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
-import type { Page, Table, Tile } from '../../ops/web/report-page.ts';
+import { type Page, phraseTile, type Table, type Tile } from '../../ops/web/report-page.ts';
+import { areApart, judgeRatio, type Outcome } from '../load/noise.ts';
 import type { Answer } from './answer.ts';
 import { ALONE, hostsTable, quorumCells } from './host-tables.ts';
-import { openCurves, openPoints } from './load-curves.ts';
+import { openCurves, openPoints, searchedRates } from './load-curves.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
-import { headingOf } from './run-table.ts';
-import { absencesOf, formatIn, formatRange, labelOf, verdictOf, warningsOf } from './summary.ts';
+import { headingOf, subjectOf } from './run-table.ts';
+import { absencesOf, failureOf, formatIn, formatRange, leadingAnswers, shortNameOf, warningsOf } from './summary.ts';
 
 /** One of the runs that are compared. */
 export interface Contender {
@@ -36,17 +39,9 @@ export function parseRun(text: string): BenchRun | null {
 const gainOf = (answer: Answer, other: Answer): number =>
   answer.value === other.value ? 1 : (answer.value / other.value) ** (answer.unit === 'µs' ? -1 : 1);
 
-/**
- * Classifies `answer` relative to `other`. A difference counts only if the two confidence intervals do not overlap at
- * all. The test is so strict because an interval reflects only the variation within one run, and separate runs vary
- * more than that.
- */
-export function differenceOf(
-  answer: Answer,
-  other: Answer,
-): 'better' | 'worse' | 'within the noise' | 'too short to tell' {
-  if (answer.range === null || other.range === null) return 'too short to tell';
-  if (answer.range[0] <= other.range[1] && other.range[0] <= answer.range[1]) return 'within the noise';
+/** Classifies `answer` relative to `other`. A difference is unclear if noise may explain it. */
+export function differenceOf(answer: Answer, other: Answer): 'better' | 'worse' | 'unclear' {
+  if (!areApart(answer, other)) return 'unclear';
   return gainOf(answer, other) > 1 ? 'better' : 'worse';
 }
 
@@ -54,63 +49,137 @@ const answerIn = ({ run }: Contender, name: string): Answer | undefined => run.a
 
 /** Returns one list for each answer name that occurs in all runs. Each list holds that answer from every run. */
 export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
-  all[0]!.run.answers
+  [...new Set([...leadingAnswers(all[0]!.run), ...all[0]!.run.answers])]
     .map(({ name }) => all.flatMap((it) => answerIn(it, name) ?? []))
     .filter(({ length }) => length === all.length);
 
-/**
- * The leniency of the regression check for a difference that may be noise. If two confidence intervals overlap, the
- * check multiplies its threshold by this factor. The factor is above 0 so that a large regression still fails: a single
- * stall can make a confidence interval wide enough to overlap any other.
- */
-const EXCUSED = 0.5;
+const shownValue = ({ unit, value }: Answer): string => (value === 0 ? 'none' : formatIn(unit, value));
 
-const workOf = ({ run }: Contender): string => `${run.steps[0]!.load.workload} (${run.steps[0]!.load.mode})`;
+const ratioOf = (answer: Answer, old: Answer): string =>
+  answer.value === 0 || old.value === 0 ? '' : (answer.value / old.value).toFixed(2);
 
-/**
- * The regression check. Returns a message for each failure, or an empty list if all runs pass. A run fails if:
- * - it is inconclusive, or a server stopped answering or leading during the run;
- * - it measured another workload than the baseline;
- * - one of its answers is missing, or is less than `share` (0 to 1) times as good as the baseline's.
- */
-export const failuresOf = (all: readonly Contender[], share: number): string[] =>
-  all.flatMap((contender) => {
-    const baseline = all[0]!;
-    const { health, value, note } = verdictOf(contender.run);
-    if (health !== 'good') return `${contender.name}: ${value.slice(2)}: ${note}`;
-    const [absence] = absencesOf(contender.run);
-    if (absence !== undefined) return `${contender.name}: ${absence}`;
-    if (workOf(contender) !== workOf(baseline))
-      return `${contender.name}: it measures ${workOf(contender)} instead of ${workOf(baseline)}`;
-    return baseline.run.answers.flatMap((old) => {
+function workOf({ run }: Contender): string {
+  const { workload, mode, compressibility } = run.steps[0]!.load;
+  return `${workload} (${mode}${compressibility > 0 ? `, ${compressibility} % compressible` : ''})`;
+}
+
+/** Says why a run cannot pass a gate, whatever its figures are. */
+function defectOf(contender: Contender, baseline: Contender): string | undefined {
+  const failure = failureOf(contender.run);
+  if (failure !== null) return `${failure.value.slice(2)}: ${failure.note}`;
+  if (workOf(contender) !== workOf(baseline)) return `it measures ${workOf(contender)} instead of ${workOf(baseline)}`;
+  return absencesOf(contender.run)[0];
+}
+
+/** Judges whether a run's answer is at least `share` times as good as the baseline's answer `old`. */
+function outcomeOf(contender: Contender, baseline: Contender, old: Answer, share: number): Outcome {
+  const now = answerIn(contender, old.name);
+  if (!now?.value || old.value === 0) return 'failed';
+  if (isDeepStrictEqual(now, old)) return 'passed'; // no noise lies between a measurement and itself
+  const noise = { baseline: baseline.run.noise, candidate: contender.run.noise };
+  return old.unit === 'µs' ? judgeRatio(old, now, share, noise) : judgeRatio(now, old, share, noise);
+}
+
+/** The regression check. Returns the worst outcome of all runs and answers, and the reasons for that outcome. */
+export function gateOf(all: readonly Contender[], share: number): { outcome: Outcome; reasons: string[] } {
+  const baseline = all[0]!;
+  const findings = all.flatMap((contender): { outcome: Outcome; gain: number; reason: string }[] => {
+    const defect = defectOf(contender, baseline);
+    if (defect !== undefined) return [{ outcome: 'failed', gain: 0, reason: `${contender.name}: ${defect}` }];
+    return baseline.run.answers.map((old) => {
       const now = answerIn(contender, old.name);
-      if (!now?.value) return `${contender.name}: ${old.name}: ${now ? 'none was found' : 'not measured'}`;
-      if (gainOf(now, old) >= share * (differenceOf(now, old) === 'within the noise' ? EXCUSED : 1)) return [];
-      const advice = differenceOf(now, old) === 'worse' ? '' : '; if that is noise, measure for more --seconds';
-      return `${contender.name}: ${old.name}: ${formatIn(now.unit, now.value)} instead of ${formatIn(old.unit, old.value)}${advice}`;
+      const missing = now === undefined ? 'was not measured' : 'was not found';
+      const what = now?.value ? `is ${shownValue(now)} instead of ${shownValue(old)}` : missing;
+      return {
+        outcome: outcomeOf(contender, baseline, old, share),
+        gain: now?.value ? gainOf(now, old) : 0,
+        reason: `${contender.name}: "${shortNameOf(baseline.run, old)}" ${what}`,
+      };
     });
   });
+  findings.sort((left, right) => left.gain - right.gain);
+  for (const outcome of ['failed', 'too noisy'] as const) {
+    const reasons = findings.filter((it) => it.outcome === outcome).map(({ reason }) => reason);
+    if (reasons.length > 0) return { outcome, reasons };
+  }
+  return { outcome: 'passed', reasons: [] };
+}
+
+function gateTile(all: readonly Contender[], share: number): Tile {
+  const { outcome, reasons } = gateOf(all, share);
+  const label = 'Verdict';
+  const worst = `${reasons[0]}${reasons.length > 1 ? ` (the worst of ${reasons.length})` : ''}`;
+  if (outcome === 'failed') return { label, value: '✗ Failed', note: worst, health: 'bad' };
+  if (outcome === 'passed')
+    return { label, value: '✓ Passed', note: `each result is at least ${share} times as good`, health: 'good' };
+  const note = `${worst}. Measure for more --seconds on quiet hosts.`;
+  return { label, value: '! Too noisy to tell', note, health: 'warning' };
+}
+
+/** The verdict without a gate, which counts the clear differences from the baseline. */
+function differencesTile(all: readonly Contender[]): Tile {
+  const common = commonAnswers(all);
+  const counts = all.flatMap(({ name }, at) => {
+    const parts = ['better', 'worse'].flatMap((wanted) => {
+      const { length } = common.filter((answers) => differenceOf(answers[at]!, answers[0]!) === wanted);
+      return length === 0 ? [] : `${wanted} in ${length}`;
+    });
+    return parts.length === 0 ? [] : `${name} is ${parts.join(' and ')} of ${common.length} results`;
+  });
+  if (counts.length > 0) return { label: 'Verdict', value: 'The runs differ', note: counts.join('\n') };
+  return { label: 'Verdict', value: 'No clear difference', note: 'noise may explain each difference' };
+}
+
+/** Returns a table for each run but the baseline, with all its results beside those of the baseline. */
+export function overviewsOf(all: readonly Contender[], share: number): Table[] {
+  const baseline = all[0]!;
+  return all.slice(1).map((contender) => ({
+    title: `${contender.name} beside ${baseline.name}`,
+    head: ['', baseline.name, contender.name, 'ratio', share === 0 ? 'change' : 'gate', 'fewest\nsamples'],
+    rows: commonAnswers([baseline, contender]).map((pair) => {
+      const [old, now] = pair as [Answer, Answer];
+      return [
+        shortNameOf(baseline.run, old),
+        ...pair.map((it) => shownValue(it).replace(' IOPS', '/s')),
+        ratioOf(now, old),
+        share === 0 ? differenceOf(now, old) : outcomeOf(contender, baseline, old, share),
+        old.samples === undefined ? '' : formatCount(Math.min(old.samples, now.samples ?? 0)),
+      ];
+    }),
+  }));
+}
+
+const limitNameOf = ({ limit }: Answer): string => limit?.what.replace(/:.*/s, '') ?? '';
+
+function limitsTile(answers: readonly Answer[], all: readonly Contender[]): Tile {
+  const names = answers.map((answer) => limitNameOf(answer) || 'not reached');
+  if (new Set(names).size === 1) return phraseTile('Limit', `${names[0]}: in each run`);
+  return {
+    label: 'Limit',
+    value: 'Not the same',
+    note: all.map(({ name }, at) => `${names[at]} for ${name}`).join('\n'),
+  };
+}
 
 /** Formats the cost of a million writes, given a rate in writes per second and a price per hour. */
 const costOf = ({ value }: Answer, price: number): string =>
-  value === 0 ? '' : ((price / 3600 / value) * 1e6).toLocaleString('en', { maximumSignificantDigits: 2 });
+  value === 0 ? 'no rate' : ((price / 3600 / value) * 1e6).toLocaleString('en', { maximumSignificantDigits: 2 });
 
 function answerTable(answers: readonly Answer[], all: readonly Contender[]): Table {
   const first = answers[0]!;
   const rows = answers.map((answer, at) => {
     const { name, price } = all[at]!;
-    const ratio = first.value === 0 ? '' : `${(answer.value / first.value).toFixed(2)} ×, `;
     return [
       name,
-      formatIn(answer.unit, answer.value),
-      at === 0 ? '' : `${ratio}${differenceOf(answer, first)}`,
+      shownValue(answer),
+      answer.samples === undefined ? '' : formatCount(answer.samples),
       formatRange(answer),
       price === undefined || answer.unit !== 'writes/s' ? '' : costOf(answer, price),
-      answer.limit?.what.replace(/:.*/s, '') ?? '',
+      limitNameOf(answer),
     ];
   });
-  const head = ['run', 'result', `beside ${all[0]!.name}`, 'noise', 'cost/million', 'limit'];
-  return { title: first.name, head, rows };
+  const head = ['run', 'result', 'samples', 'range', 'cost/million', 'limit'];
+  return { title: first.name, head, rows, isHalf: true };
 }
 
 /** Makes a tile that names the best run, together with any runs that are not clearly worse. */
@@ -120,27 +189,25 @@ function winnerTile(
   all: readonly Contender[],
   shown: (at: number) => string,
 ): Tile {
+  if (answers.every(({ value }) => value === 0)) return { label, value: 'None in any run', note: '' };
   const best = answers.reduce((one, other) => (gainOf(other, one) > 1 ? other : one));
-  const level = all.filter((_, at) => differenceOf(answers[at]!, best) !== 'worse').map(({ name }) => name);
+  const level = all
+    .filter((_, at) => answers[at]!.value > 0 && differenceOf(answers[at]!, best) !== 'worse')
+    .map(({ name }) => name);
   const note = all.map(({ name }, at) => `${shown(at)} for ${name}`).join('\n');
-  return { label, value: level.length === all.length ? 'No clear winner' : level.join(' or '), note, isWide: true };
+  return { label, value: level.length === all.length ? 'No clear winner' : `${level.join(' or ')} wins`, note };
 }
 
 /** Makes the headline tiles for one answer: the fastest run and, if prices are known, the cheapest run. */
 function tilesOf(answers: readonly Answer[], all: readonly Contender[], label: string): Tile[] {
   const { unit } = answers[0]!;
-  const fastest = winnerTile(label, answers, all, (at) => formatIn(unit, answers[at]!.value));
+  const fastest = winnerTile(label, answers, all, (at) => shownValue(answers[at]!));
   if (unit !== 'writes/s' || all[0]?.price === undefined) return [fastest];
   const forTheMoney = answers.map(({ value, range, ...rest }, at): Answer => {
     const price = all[at]!.price!;
     return { ...rest, value: value / price, range: range && [range[0] / price, range[1] / price] };
   });
-  return [
-    fastest,
-    winnerTile(`Cheapest million writes (${label.toLowerCase()})`, forTheMoney, all, (at) =>
-      costOf(forTheMoney[at]!, 1),
-    ),
-  ];
+  return [fastest, winnerTile('Cost/million', forTheMoney, all, (at) => costOf(forTheMoney[at]!, 1))];
 }
 
 /** Makes a latency chart for each combination of batch size and value size, with one line for each run. */
@@ -150,37 +217,53 @@ function chartsOf(all: readonly Contender[]): Chart[] {
   );
   return [...new Set(points.map(({ kind }) => kind))].map((kind) => {
     const ofKind = points.filter((point) => point.kind === kind);
-    return { ...openCurves(ofKind, 'p99', all[0]!.run.p99Micros), title: `Latency (p99): ${kind}` };
+    const { run } = all[0]!;
+    const goal = searchedRates(run).has(kind) ? run.p99Micros : undefined;
+    return { ...openCurves(ofKind, 'p99', goal), title: `Latency (p99): ${kind}` };
   });
 }
 
-/** Builds the content of the comparison report. `all` must not be empty. */
-export function comparisonOf(all: readonly Contender[]): Page {
-  const common = commonAnswers(all);
-  const labels = common.map(([first]) => labelOf(first!));
-  const areDistinct = new Set(labels).size === labels.length;
-  const hosts = all.map(({ run }) => hostsTable(run.hardware));
-  const heading = headingOf(all[0]!.run);
-  const warnings = all.flatMap(({ name, run }) => {
-    const { health, value, note } = verdictOf(run);
-    const alone = run.answers.filter((answer) => !common.flat().includes(answer));
+/** Returns the doubts of all runs, beginning with the gravest of each run. A doubt that runs share is said once. */
+function doubtsOf(all: readonly Contender[]): string[] {
+  const common = commonAnswers(all).flat();
+  const doubts = all.flatMap(({ name, run }) => {
+    const failure = failureOf(run);
+    const alone = run.answers.filter((answer) => !common.includes(answer)).map((answer) => answer.name);
     return [
-      ...(health === 'good' ? [] : [`${value.slice(2)}: ${note}.`]),
-      ...(headingOf(run) === heading ? [] : [`It was measured with a different setup: ${headingOf(run)}.`]),
-      ...alone.map((answer) => `Not compared, as another run lacks it: ${answer.name}.`),
+      ...(failure === null ? [] : [`${failure.value.slice(2)}: ${failure.note}.`]),
+      ...(headingOf(run) === headingOf(all[0]!.run) ? [] : [`Its setup differs: ${headingOf(run)}.`]),
       ...warningsOf(run),
-    ].map((warning) => `${name}: ${warning}`);
+      ...(alone.length === 0 ? [] : [`Not compared, because another run lacks them: ${alone.join('; ')}.`]),
+    ].map((text, rank) => ({ name, text, rank }));
   });
+  const texts = new Set(doubts.toSorted((left, right) => left.rank - right.rank).map(({ text }) => text));
+  return [...texts].map((text) => {
+    const names = doubts.filter((it) => it.text === text).map(({ name }) => name);
+    return `${names.length === all.length ? 'Each run' : names.join(', ')}: ${text}`;
+  });
+}
+
+/** Builds the content of the comparison report. `all` must not be empty. A `share` above 0 is the threshold of a gate. */
+export function comparisonOf(all: readonly Contender[], share = 0): Page {
+  const { run: baseline } = all[0]!;
+  const common = commonAnswers(all);
+  const [main] = common;
+  const hosts = all.map(({ run }) => hostsTable(run.hardware));
   return {
     title: all.map(({ name }) => name).join(' beside '),
-    subtitle: heading,
-    tiles: common.flatMap((answers, at) => tilesOf(answers, all, areDistinct ? labels[at]! : answers[0]!.name)),
-    warnings,
+    subtitle: subjectOf(baseline),
+    warnings: doubtsOf(all),
+    tiles: [
+      share === 0 ? differencesTile(all) : gateTile(all, share),
+      ...(main === undefined ? [] : tilesOf(main, all, shortNameOf(baseline, main[0]!))),
+    ],
+    limit: main && limitsTile(main, all),
     charts: chartsOf(all),
     tables: [
+      ...overviewsOf(all, share),
       ...common.map((answers) => answerTable(answers, all)),
       {
-        title: 'Disks and links of a quorum, alone',
+        title: 'Idle disks and links of a quorum',
         head: ['run', ...ALONE],
         rows: all.map(({ name, run }) => [name, ...quorumCells(run.hardware)]),
       },
@@ -190,7 +273,7 @@ export function comparisonOf(all: readonly Contender[]): Page {
         rows: hosts.flatMap(({ rows }, at) => rows.map((row) => [all[at]!.name, ...row])),
       },
     ],
-    summary: [],
+    summary: share === 0 ? [] : gateOf(all, share).reasons,
     report: all.map(({ run: { answers, hardware }, ...rest }) => ({ ...rest, answers, hardware })),
   };
 }

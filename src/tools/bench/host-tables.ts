@@ -5,6 +5,7 @@
 import { formatBytes, formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
 import type { LinkStats } from '../../net/rpc/probes.ts';
 import type { Table } from '../../ops/web/report-page.ts';
+import { QUICK_PROBE } from '../../storage/journal-tools.ts';
 import {
   driveName,
   type Hardware,
@@ -68,9 +69,9 @@ export function aloneTable(hardware: Hardware, when = 'before'): Table {
       ? ''
       : ` Links: with the leader, ${leader.id} on ${leader.host}, all scribes at once; ≥ if its processor could not fill one.`;
   return {
-    title: `Disks and links alone, ${when} the load`,
-    note: `Disks: durable writes of 4 KiB, one at a time, and of 1 MiB for the bandwidth.${sharing}${links}`,
-    head: [`alone, ${when}`, ...ALONE],
+    title: `Idle disks and links, ${when} the load`,
+    note: `Disks: up to ${QUICK_PROBE[0]} samples of durable 4 KiB writes at queue depth 1, and 1 MiB writes for the bandwidth.${sharing}${links}`,
+    head: ['disk or link', ...ALONE],
     rows: scribes.length === 1 ? measured : [...rows, [`a quorum of ${commitQuorum}`, ...quorumCells(hardware)]],
   };
 }

@@ -3,7 +3,9 @@
 import { formatCount, formatMicros, formatSize } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
+import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
+import { stepOf } from './summary.ts';
 
 export interface CurvePoint {
   /** The name of the line that this point belongs to. */
@@ -62,26 +64,40 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
  */
 const ALIKE = 1.15;
 
+const lineOf = ({ load }: BenchReport): string => `${load.batch} per call, ${formatSize(load.blockSize)}`;
+
+/** Returns the rate within the p99 goal for each line to which that goal applies. */
+export const searchedRates = (run: BenchRun): Map<string, number> =>
+  new Map(run.answers.filter(({ kind }) => kind === 'within-p99').map((it) => [lineOf(stepOf(run, it)), it.value]));
+
 /**
  * Returns a point for each fixed rate that the run tried. A point normally shows the median of similar trials (see
  * ALIKE). The exception is a rate that is one of the run's headline results (`run.answers`). Its point shows the one
  * trial that confirmed that rate.
+ *
+ * A short trial can meet the p99 goal at a rate that no long trial confirms. Its point is left out, because the chart
+ * would show a higher rate within the goal than the search has found.
  */
 export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint[] {
   const chosenTimes = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);
-  const trials = run.steps.flatMap(({ time, load: { batch, blockSize, rate }, result }) => {
-    const line = `${batch} per call, ${formatSize(blockSize)}`;
+  const trials = run.steps.flatMap((step) => {
+    const { time, result } = step;
+    const { rate } = step.load;
+    const line = lineOf(step);
     const micros = result.latencyMicros[percentile];
     return rate === null
       ? []
       : { line, queueDepth: rate, throughput: rate, micros, isChosen: chosenTimes.includes(time) };
   });
-  return [...new Map(trials.map((it) => [`${it.line} ${it.throughput}`, it])).values()].map((point) => {
+  const points = [...new Map(trials.map((it) => [`${it.line} ${it.throughput}`, it])).values()].map((point) => {
     const isNear = ({ throughput }: CurvePoint) => Math.abs(Math.log(throughput / point.throughput)) < Math.log(ALIKE);
     const alike = trials.filter((it) => it.line === point.line && isNear(it));
     const chosen = alike.find((it) => it.isChosen && it.throughput === point.throughput);
     return chosen ?? { ...point, micros: median(alike.map(({ micros }) => micros))! };
   });
+  if (percentile !== 'p99') return points;
+  const found = searchedRates(run);
+  return points.filter((it) => it.throughput <= (found.get(it.line) ?? Infinity) || it.micros > run.p99Micros!);
 }
 
 /** Like `loadCurves`, for open-loop loads, whose calls are made at a fixed rate. `goalMicros` adds a goal line. */
@@ -89,7 +105,7 @@ export function openCurves(points: readonly CurvePoint[], percentile: string, go
   const { x, labels = [], ...chart } = loadCurves(points, percentile, 'writes offered');
   return {
     ...chart,
-    note: 'Calls are due at a fixed rate, however long the answers take. Each dot is the median of the trials near its rate. Lower and further right is better. Both scales are logarithmic.',
+    note: `Calls are due at a fixed rate, however long the answers take. Each dot is the median of the trials near its rate. ${goalMicros === undefined ? '' : 'Rates that met the goal but were not confirmed are left out. '}Lower and further right is better. Both scales are logarithmic.`,
     x: { ...x, names: x.values.map((rate) => `${formatCount(rate)}/s`) },
     labels: labels.filter(({ isChosen }) => isChosen).map((label) => ({ ...label, text: `${formatCount(label.x)}/s` })),
     ...(goalMicros !== undefined && { goal: { value: goalMicros, label: `p99 ${formatMicros(goalMicros)}` } }),

@@ -8,12 +8,21 @@ import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { onHosts, threadsTable } from './host-tables.ts';
-import { loadCurves, openCurves, openPoints } from './load-curves.ts';
+import { loadCurves, openCurves, openPoints, searchedRates } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
-import { besideOf, headingOf, stagesTable, tablesOf, writesOf } from './run-table.ts';
-import { bestOf, nameOf, tilesOf, warningsOf } from './summary.ts';
+import {
+  besideOf,
+  headingOf,
+  limitsOf,
+  resultsTable,
+  stagesTable,
+  subjectOf,
+  tablesOf,
+  writesOf,
+} from './run-table.ts';
+import { bestOf, headlineOf, MIN_SAMPLES, nameOf, noticesOf } from './summary.ts';
 
 const PERCENTILES = ['p50', 'p90', 'p99', 'p999', 'p9999'] as const;
 
@@ -45,13 +54,15 @@ function curvesOf(steps: readonly BenchReport[]): Chart[] {
 function latencyByPercentile(steps: readonly BenchReport[], hardware: Hardware): Chart {
   const line = (name: string, latencies: Partial<Latencies> | undefined): Line[] => {
     if (latencies === undefined) return [];
-    const values = PERCENTILES.map((key) => latencies[key] || null);
+    const values = PERCENTILES.map(
+      (key) => ((latencies.count ?? Infinity) >= MIN_SAMPLES[key] && latencies[key]) || null,
+    );
     // The line skips percentiles that were not measured.
     return [{ name, values, order: [...values.keys()].filter((at) => values[at] !== null) }];
   };
   return {
     title: 'Latency by percentile',
-    note: 'Above p99 stands the time in which 99 % of the calls were answered. The scale is logarithmic.',
+    note: 'Above p99 stands the time in which 99 % of the calls were answered. A line ends where its load has too few samples. The scale is logarithmic.',
     unit: 'µs',
     isLogarithmic: true,
     x: {
@@ -65,7 +76,7 @@ function latencyByPercentile(steps: readonly BenchReport[], hardware: Hardware):
         const name = nameOf(step, steps);
         return [...line(name, step.result.latencyMicros), ...line(`${name}, to a reader`, step.reader?.latencyMicros)];
       }),
-      ...line('the disk alone', {
+      ...line('idle disk, queue depth 1, 4 KiB', {
         p50: quorumDisk(hardware, 'p50Micros') ?? 0,
         p99: quorumDisk(hardware, 'p99Micros') ?? 0,
       }),
@@ -93,7 +104,7 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
     note: isLatency
       ? '99 % of the calls in each second took at most this long. Seconds that stand out are shaded, and listed in a table below.'
       : 'A line that falls or breaks off shows a stall. Each load begins at 00:00.',
-    unit: isLatency ? 'µs' : 'writes per second',
+    unit: isLatency ? 'µs' : 'IOPS',
     isLogarithmic: isLatency || featured.length > 1,
     x: timeAxis(seconds),
     events: featured.flatMap((step) => eventsOf(step, steps.length === 1 ? '' : `${nameOf(step, steps)}: `)),
@@ -111,7 +122,7 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
  */
 function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
   const seconds = steps.flatMap(({ result }) => result.perSecond);
-  const events = sustained?.dropSecond == null ? [] : [{ from: sustained.dropSecond, label: 'the step' }];
+  const events = sustained?.dropSecond == null ? [] : [{ from: sustained.dropSecond, label: 'the drop' }];
   const chart = (title: string, unit: string, values: readonly (number | null)[]): Chart => ({
     title,
     note: 'In each second.',
@@ -131,8 +142,16 @@ function chartsOf(run: BenchRun): Chart[] {
   const percentiles = latencyByPercentile(steps, run.hardware);
   if (run.p99Micros === undefined)
     return [...curvesOf(steps), overTime(steps, 'acknowledged'), overTime(steps, 'p99Micros'), percentiles];
-  const p99 = { ...openCurves(openPoints(run, 'p99'), 'p99', run.p99Micros), isWide: true };
-  return [p99, openCurves(openPoints(run, 'p50'), 'p50'), percentiles].filter(({ series }) => series.length > 0);
+  const points = openPoints(run, 'p99');
+  const searched = searchedRates(run);
+  const small = points.filter(({ line }) => searched.has(line));
+  const others = points.filter(({ line }) => !searched.has(line));
+  return [
+    openCurves(small, 'p99', run.p99Micros),
+    { ...openCurves(others, 'p99'), title: 'Latency (p99) of loads without a goal' },
+    openCurves(openPoints(run, 'p50'), 'p50'),
+    percentiles,
+  ].filter(({ series }) => series.length > 0);
 }
 
 /** Makes the table that compares this load's throughput with that of other stores, such as etcd. */
@@ -143,7 +162,7 @@ function othersTable(step: BenchReport, run: BenchRun): Table {
   return {
     title: `Beside other stores, ${nameOf(step, steps)}`,
     note: 'All took the same load on the same disk, in turn. etcd has three copies of the data, each other store has one.',
-    head: ['store', 'writes/s'],
+    head: ['store', 'IOPS'],
     rows: stores.map(({ load, result }) => [load.mode, formatCount(result.throughput)]),
     bars: stores.map(({ result }) => result.throughput),
     isHalf: true,
@@ -173,17 +192,17 @@ export function runPageOf(run: BenchRun): string {
     run.sustained === undefined ? nameOf(step, run.steps) : at === 0 ? 'at first' : 'in the end';
   return pageOf({
     title: `Benchmark${onHosts(run.hardware)}`,
-    subtitle: `${headingOf(run)}; version ${version} on Node ${node}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
-    tiles: tilesOf(run),
-    warnings: warningsOf(run),
+    subtitle: `${subjectOf(run)}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
+    ...headlineOf(run),
     charts: chartsOf(run),
     tables: [
+      resultsTable(run),
       othersTable(bestOf(run.steps), run),
       ...tablesOf(run).toReversed(),
       ...heavy.map((step, at) => threadsTable(step.utilization, named(step, at))),
       ...(run.sustained === undefined ? [stagesTable(run), outliersTable(steps)] : []),
     ],
-    summary: [],
+    summary: [...limitsOf(run), ...noticesOf(run), `${headingOf(run)}; version ${version} on Node ${node}.`],
     // The page embeds the raw report. For a sustained load, the steps are left out: such a load can last a day, and the
     // histograms of all its steps would overwhelm a browser.
     report: run.sustained === undefined ? run : { ...run, steps: [] },

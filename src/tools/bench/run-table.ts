@@ -1,19 +1,29 @@
 /**
  * Builds the tables of a benchmark run for the terminal and the HTML page. A "step" is one measured load of the run.
- * The columns "× disk" compare a step's rate and latency with those of the raw disk, which was measured beforehand.
  */
 
-import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
+import { formatCount, formatCounted, formatMicros, formatSize, formatSpeed } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
 import type { Table } from '../../ops/web/report-page.ts';
-import { type Hardware, quorumDisk } from '../load/hardware.ts';
+import { type Hardware, onePerDrive, quorumDisk, sharersOf } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { costTable } from '../machine/costs.ts';
+import type { Answer } from './answer.ts';
 import { aloneTable, hostsTable } from './host-tables.ts';
-import type { BenchReport, WorkloadName } from './report.ts';
+import { type BenchReport, callersOf, type WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
-import { answeringSteps, nameOf, timesAsMuch } from './summary.ts';
+import {
+  answeringSteps,
+  depthOf,
+  isFixed,
+  leadingAnswers,
+  MIN_SAMPLES,
+  nameOf,
+  shortNameOf,
+  stepOf,
+  timesAsMuch,
+} from './summary.ts';
 
 /** Returns the measurements of other stores, such as etcd, under the same load as this step. */
 export const besideOf = ({ load }: BenchReport, { others }: BenchRun): BenchReport[] =>
@@ -25,25 +35,76 @@ export const ratiosOf = (run: BenchRun): string[] =>
     const ratios = besideOf(step, run).map(
       ({ load, result }) => `${timesAsMuch(step.result.throughput, result.throughput)} × ${load.mode}`,
     );
-    return ratios.length === 0 ? [] : [`${nameOf(step, run.steps)}: writes/s are ${ratios.join(', ')}`];
+    return ratios.length === 0 ? [] : [`${nameOf(step, run.steps)}: IOPS are ${ratios.join(', ')}`];
   });
 
-const latencyCells = ({ p50, p99, p999, max }: Latencies, alone?: number): string[] => [
-  formatMicros(p50),
-  timesAsMuch(p50, alone),
-  ...[p99, p999, max].map(formatMicros),
+const latencyCells = ({ p50, p99, count }: Latencies): string[] => [
+  ...[p50, p99].map((micros) => (count === 0 ? '' : formatMicros(micros))),
+  formatCount(count),
 ];
 
-function rowOf(name: string, { result, utilization }: BenchReport, hardware: Hardware): string[] {
+const blockOf = ({ load: { batch, blockSize } }: BenchReport): string =>
+  (batch === 1 ? '' : `${batch}×`) + (blockSize === 2 ** 20 ? '1 MiB' : formatSize(blockSize));
+
+function resultCells(step: BenchReport, depth: string, rate = step.result.throughput): string[] {
+  const speed = formatSpeed(rate * step.load.blockSize).replace(' MiB/s', '');
+  return [blockOf(step), depth, formatCount(rate), speed, ...latencyCells(step.result.latencyMicros)];
+}
+
+function searchRow(run: BenchRun, answer: Answer): string[] {
+  const { kind = 'maximum', unit, value } = answer;
+  const step = stepOf(run, answer);
+  const name = {
+    maximum: 'maximum rate',
+    'within-p99': `p99 ≤ ${formatMicros(run.p99Micros!).replace(/\.0+ /, ' ')}`,
+    'queue-depth-1': 'queue depth 1',
+    written: 'large writes',
+    read: 'large reads',
+  }[kind];
+  if (value === 0) return [name, blockOf(step), '', 'none'];
+  return [name, ...resultCells(step, depthOf(step), unit === 'writes/s' ? value : undefined)];
+}
+
+function fixedRows(run: BenchRun, step: BenchReport): string[][] {
+  // The name of a closed load is its queue depth already.
+  const cells = (it: BenchReport): string[] => resultCells(it, it.load.rate === null ? '' : depthOf(it));
+  return [
+    [callersOf(step.load), ...cells(step)],
+    ...(step.reader ? [['  to a reader', '', '', '', '', ...latencyCells(step.reader.latencyMicros)]] : []),
+    ...besideOf(step, run).map((other) => [`  ${other.load.mode}`, ...cells(other)]),
+  ];
+}
+
+/** The table of the first screen. It is empty for a sustained load, whose results span many steps. */
+export function resultsTable(run: BenchRun): Table {
+  const batch = Math.max(...run.steps.map(({ load }) => load.batch));
+  const searched = run.p99Micros === undefined ? [] : leadingAnswers(run);
+  return {
+    title: 'Results',
+    ...(batch > 1 && {
+      note: `${batch}× is ${batch} writes per call. IOPS count writes; queue depth and samples, calls.`,
+    }),
+    head: ['', 'block\nsize', 'queue\ndepth', 'IOPS', 'MiB/s', 'p50', 'p99', 'samples'],
+    rows: isFixed(run) ? run.steps.flatMap((step) => fixedRows(run, step)) : searched.map((it) => searchRow(run, it)),
+  };
+}
+
+/** The idle disk was measured at queue depth 1 with writes of this size. Only a like load is compared with it. */
+const PROBED_BYTES = 4096;
+
+function tailRow(name: string, { load, result, utilization }: BenchReport, hardware: Hardware): string[] {
+  const { p50, p999, max, count } = result.latencyMicros;
+  const isLikeProbe = load.rate === null && load.queueDepth === 1 && load.batch * load.blockSize <= PROBED_BYTES;
   const scribes = utilization.filter(({ roles }) => roles.includes('scribe') && result.acknowledged > 0);
   const [syncs, bytes] = (['syncs', 'bytes'] as const).map((what) =>
     median(scribes.map(({ written }) => written[what] / result.throughput)),
   );
   return [
     name,
-    formatCount(result.throughput),
-    timesAsMuch(result.throughput, quorumDisk(hardware, 'writesPerSecond')),
-    ...latencyCells(result.latencyMicros, quorumDisk(hardware, 'p50Micros')),
+    count < MIN_SAMPLES.p999 ? '–' : formatMicros(p999),
+    formatMicros(max),
+    formatCount(count),
+    isLikeProbe ? timesAsMuch(p50, quorumDisk(hardware, 'p50Micros')) : '',
     ...(syncs == null || bytes == null ? ['', ''] : [syncs.toFixed(3), formatCount(bytes)]),
   ];
 }
@@ -52,59 +113,86 @@ function rowOf(name: string, { result, utilization }: BenchReport, hardware: Har
 export const writesOf = (run: BenchRun): BenchReport[] =>
   answeringSteps(run).filter(({ load }) => load.workload !== 'read');
 
-export const statsTable = (run: BenchRun): Table => ({
-  title: 'Measurements',
-  note: "× disk: the value to its left, divided by that of a quorum's disk alone. syncs, bytes: what a scribe wrote for each write.",
-  head: ['', 'writes/s', '× disk', 'p50', '× disk', 'p99', 'p99.9', 'max', 'syncs', 'bytes'],
+const tailsTable = (run: BenchRun): Table => ({
+  title: 'The slowest calls, and the work of a disk',
+  note: 'A p99.9 needs 1,000 samples. The p50 is divided by that of the idle disk only for a like load: up to 4 KiB at queue depth 1. Syncs and bytes are those of one scribe.',
+  head: ['', 'p99.9', 'max', 'samples', 'p50 ÷\nidle disk', 'syncs\nper write', 'bytes\nper write'],
   rows: writesOf(run).flatMap((step) => [
-    rowOf(nameOf(step, run.steps), step, run.hardware),
-    ...(step.reader === undefined ? [] : [['  to a reader', '', '', ...latencyCells(step.reader.latencyMicros)]]),
-    ...besideOf(step, run).map((other) => rowOf(`  ${other.load.mode}`, other, run.hardware)),
+    tailRow(nameOf(step, run.steps), step, run.hardware),
+    ...besideOf(step, run).map((other) => tailRow(`  ${other.load.mode}`, other, run.hardware)),
   ]),
 });
+
+/** Returns a sentence for each kind of limit, with the results that it limits. The headline's evidence is not repeated. */
+export function limitsOf(run: BenchRun): string[] {
+  const [main] = leadingAnswers(run);
+  const others = run.answers.filter((it) => it !== main && it.limit !== null);
+  return [...new Set(others.map(({ limit }) => limit!.kind))].map((kind) => {
+    const alike = others.filter(({ limit }) => limit!.kind === kind);
+    const names = alike.map((it) => `"${shortNameOf(run, it)}"`).join(', ');
+    const { what, remedy } = alike[0]!.limit!;
+    if (kind === 'unknown') return `The limit of ${names} ${alike.length === 1 ? what : 'cannot be told'}.`;
+    if (kind === main?.limit?.kind) return `The limit of ${names} is also ${what.replace(/:.*/s, '')}.`;
+    return `The limit of ${names} is ${what}. What would help: ${remedy}.`;
+  });
+}
 
 export const stagesTable = (run: BenchRun): Table => ({
   title: 'Where a batch spends its time',
   note: 'queue: it waits for the batch before it. quorum: until a quorum has it on disk; fsync is the part of that on a disk.',
-  head: ['stages, p50', ...STAGES],
+  head: ['stages, p50', ...STAGES, 'samples'],
   rows: writesOf(run).flatMap((step) =>
     step.utilization
       .filter(({ roles }) => roles.includes('leader'))
-      .map(({ stages }) => [nameOf(step, run.steps), ...STAGES.map((stage) => formatMicros(stages[stage].p50Micros))]),
+      .map(({ stages }) => [
+        nameOf(step, run.steps),
+        ...STAGES.map((stage) => formatMicros(stages[stage].p50Micros)),
+        formatCount(stages.quorum.count),
+      ]),
   ),
 });
 
-/** The tables that both the terminal and the page show. */
+/** The tables that both `--details` and the page show. */
 export const tablesOf = (run: BenchRun): Table[] => [
   hostsTable(run.hardware),
   aloneTable(run.hardware),
-  run.sustained?.hardware ? aloneTable(run.sustained.hardware, 'after') : statsTable(run),
+  run.sustained?.hardware ? aloneTable(run.sustained.hardware, 'after') : tailsTable(run),
   ...(run.machine ? [costTable(run.machine)] : []),
 ];
 
 const LOADS: Readonly<Record<WorkloadName, string>> = {
-  append: 'that the state machine only counts',
-  synthetic: 'of synthetic load, which no state machine sees',
-  set: 'as SET commands to the key-value store',
-  kv: 'as SET by the Redis protocol',
-  machine: 'as commands of your state machine',
-  journal: 'appended to a log',
-  read: 'read from the log',
+  append: 'Durable writes',
+  synthetic: 'Durable synthetic writes',
+  set: 'SETs of the key-value store',
+  kv: 'SETs by the Redis protocol',
+  machine: 'Your commands',
+  journal: 'Durable appends',
+  read: 'Reads of the log',
 };
+
+/** Says in a few words what was written, and to how many drives. */
+export function subjectOf({ steps, hardware, environment: { scribes } }: BenchRun): string {
+  const { workload, mode } = steps[0]!.load;
+  if (scribes === null) return `${LOADS[workload]} to ${mode}`;
+  const isShared = hardware.scribes.some((it) => sharersOf(hardware, it).length > 1);
+  const drives = isShared ? ` that share ${formatCounted(onePerDrive(hardware).length, 'drive')}` : '';
+  return `${LOADS[workload]} to ${formatCounted(scribes, 'scribe')}${drives}`;
+}
 
 const MODES: Readonly<Record<string, string>> = {
   embedded: 'through a worker in this process',
   client: 'through a worker in another process',
-  'running cluster': 'to a running cluster',
+  'running cluster': 'a running cluster',
 };
 
 /** Returns a one-line heading that describes the workload and the system under test. */
-export function headingOf({ steps, environment }: BenchRun): string {
-  const { workload, mode } = steps[0]!.load;
-  const { scribes, writeMode, transport, directIo } = environment;
+export function headingOf(run: BenchRun): string {
+  const { mode, compressibility } = run.steps[0]!.load;
+  const { scribes, writeMode, transport, directIo } = run.environment;
   const system = [
-    scribes !== null && `${formatCounted(scribes, 'scribe')}, links: ${transport}`,
+    scribes !== null && `${MODES[mode] ?? mode}; links: ${transport}`,
+    compressibility > 0 && `values ${compressibility} % compressible`,
     writeMode !== null && `disk writes by ${writeMode}${directIo === false ? ', buffered' : ''}`,
   ];
-  return [`Records ${LOADS[workload]}, ${MODES[mode] ?? mode}`, ...system.filter(Boolean)].join('; ');
+  return [subjectOf(run), ...system.filter(Boolean)].join('; ');
 }

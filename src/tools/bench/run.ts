@@ -12,7 +12,7 @@
  * compare.ts compares several.
  */
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { formatCount, formatMicros } from '../../base/format.ts';
+import { formatCount } from '../../base/format.ts';
 import type { Hardware } from '../load/hardware.ts';
 import type { LoadOptions, Target } from '../load/load.ts';
 import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
@@ -23,7 +23,15 @@ import type { MachineCosts } from '../machine/costs.ts';
 import { type Answer, answerOf } from './answer.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
 import { Reader } from './reader.ts';
-import { type BenchReport, failedCalls, isKeptUp, measureTarget, settingOf, type WorkloadName } from './report.ts';
+import {
+  type BenchReport,
+  callersOf,
+  failedCalls,
+  isKeptUp,
+  measureTarget,
+  settingOf,
+  type WorkloadName,
+} from './report.ts';
 
 export const RUN_SCHEMA = 6;
 
@@ -64,7 +72,7 @@ export interface Step extends Pick<LoadOptions, 'queueDepth' | 'batch' | 'rate' 
 
 export interface RunOptions {
   readonly workload: WorkloadName;
-  /** The share of random bytes in each value, from 0 to 1. */
+  /** The percentage of each value that a compressor can remove. */
   readonly compressibility: number;
   /** Other stores. Each load is repeated on each of them, right after it ran on the subject. */
   readonly others: readonly Subject[];
@@ -79,7 +87,9 @@ export interface RunOptions {
 }
 
 /** The interface through which a plan measures loads and reports results. */
-export interface Bench extends Pick<RunOptions, 'workload' | 'note' | 'signal'> {
+export interface Bench extends Pick<RunOptions, 'workload' | 'signal'> {
+  /** Names the part of the plan that begins now, for the line of progress. */
+  begin(phase: string): void;
   /** The report so far. Results are added as they are measured, so that an abort loses nothing. */
   readonly run: BenchRun;
   readonly system: MeasuredSystem;
@@ -96,10 +106,10 @@ export type Plan = (bench: Bench) => Promise<void>;
 /** The plan that measures the given loads in order, and reports the throughput and latency of each. */
 export const fixedLoads =
   (steps: readonly Step[]): Plan =>
-  async ({ run, measure, note }) => {
+  async ({ run, measure, begin }) => {
     for (const [at, step] of steps.entries()) {
       const name = settingOf(step);
-      note(`bench ${at + 1}/${steps.length}: ${name}`);
+      begin(`${at + 1} of ${steps.length}, ${callersOf(step)}`);
       const report = await measure(step);
       const latencies = (['p50', 'p99'] as const).map((it) => ({
         ...answerOf(`Latency, ${it}: ${name}`, it, report),
@@ -119,7 +129,7 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   const { system, mode } = subject;
   const environment = describeEnvironment(system); // read it now, before the benchmark raises the load average
   for (const doubt of await doubtsAtStart(system)) options.note(`bench: ${doubt}`);
-  options.note('bench: disks and links alone');
+  options.note('bench: measuring the idle disks and links, and then the loads');
   const hardware = await system.hardware();
   const lists = { answers: [], steps: [], others: [] };
   const run: BenchRun = { schema: RUN_SCHEMA, environment, hardware, ...lists, isComplete: false, readBack: null };
@@ -127,16 +137,21 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   const noise = new NoiseWatch(system);
   await noise.sample();
   const start = performance.now();
+  let phase = '';
+  const show = (text: string): void => progress(`${Math.round((performance.now() - start) / 1000)} s  ${text}`);
+  const begin = (name: string): void => {
+    phase = name;
+    show(phase);
+  };
 
   const measure: Bench['measure'] = async (step, reads) => {
     if (signal.aborted)
       throw new ScriptoriumError('ABORTED', 'stopped before any load was measured, so there is no report');
-    const showProgress = (rate: number, p99: number, failed: number): void => {
-      const stats = `${formatCount(rate)}/s, p99 ${formatMicros(p99)}, ${failed} failed`;
-      progress(`${Math.round((performance.now() - start) / 1000)} s  ${settingOf(step)}: ${stats}`);
-    };
+    let store = '';
+    const showProgress = (rate: number, failed: number): void =>
+      show(`${phase}${store}: ${formatCount(rate)} IOPS, ${failed} failed`);
     const onProgress: LoadOptions['onProgress'] = ({ lastSecond: last, failed }) =>
-      last && showProgress(last.acknowledged, last.p99Micros, failed);
+      last && showProgress(last.acknowledged, failed);
     const given = {
       ...step,
       workload: reads ? 'read' : options.workload,
@@ -149,21 +164,20 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
     const target = reads ?? subject.target(given);
     const onStart = (): void => reader?.start(performance.now());
     const report = await measureTarget(system, reader?.watch(target, step) ?? target, { ...given, onStart });
-    if (step.seconds < 1)
-      showProgress(report.result.throughput, report.result.latencyMicros.p99, failedCalls(report.result));
+    if (step.seconds < 1) showProgress(report.result.throughput, failedCalls(report.result));
     run.steps.push(reader === null ? report : { ...report, reader: await reader.finish(signal) });
     await noise.sample();
     run.noise = noise.found;
     if (report.result.acknowledged === 0 && faultsOf(report.result).length > 0) broken.abort();
     for (const other of options.others) {
-      options.note(`the same on ${other.mode}`);
+      store = `, on ${other.mode}`;
       run.others.push(await measureTarget(other.system, other.target(given), { ...given, mode: other.mode }));
     }
     return report;
   };
 
   try {
-    await plan({ ...options, run, system, measure, signal });
+    await plan({ ...options, run, system, measure, begin, signal });
   } catch (error) {
     if (run.steps.length === 0 || !isScriptoriumError(error) || error.code !== 'ABORTED') throw error;
   } finally {

@@ -14,8 +14,9 @@ import {
   formatSize,
   formatSpeed,
 } from '../../base/format.ts';
+import { sum } from '../../base/statistics.ts';
 import { formatClock } from '../../ops/web/browser/data.ts';
-import { phraseTile, type Tile } from '../../ops/web/report-page.ts';
+import { type Headline, phraseTile, type Tile } from '../../ops/web/report-page.ts';
 import { driveName, freshSegmentsOf, onePerDrive, quorumDisk } from '../load/hardware.ts';
 import { doubtsAbout, isRepeatable } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
@@ -24,7 +25,7 @@ import { refusalsOf } from '../machine/costs.ts';
 import { describeErrors } from '../machine/errors.ts';
 import type { Answer } from './answer.ts';
 import type { Limit } from './limit.ts';
-import { type BenchReport, callersOf, failedCalls, settingOf } from './report.ts';
+import { type BenchReport, callersOf, failedCalls, isKeptUp } from './report.ts';
 import type { BenchRun } from './run.ts';
 
 /** Loads that reach this share of the highest throughput count as equally fast. */
@@ -34,12 +35,16 @@ const AS_FAST = 0.95;
  * commit quorum of N, the reference disk is the Nth fastest.
  */
 const SLOWER = 4;
+/** With fewer samples than these, a percentile is merely the slowest call. */
+export const MIN_SAMPLES = { p50: 2, p90: 10, p99: 100, p999: 1000, p9999: 10_000 };
+/** The order in which the results of a search are shown. */
+const KINDS: readonly Answer['kind'][] = ['maximum', 'within-p99', 'queue-depth-1', 'written', 'read'];
 
 /** Formats the ratio of `value` to `other`. Returns an empty string if `other` is missing or 0. */
 export const timesAsMuch = (value: number, other: number | undefined): string =>
   other === undefined || other === 0 ? '' : (value / other).toFixed(value < 10 * other ? 2 : 1);
 
-/** Returns a label for a load: its rate or calls in flight, plus batch and value size if they vary among `steps`. */
+/** Returns a label for a load: its rate or queue depth, plus batch and block size if they vary among `steps`. */
 export function nameOf({ load }: Pick<BenchReport, 'load'>, steps: readonly BenchReport[]): string {
   if (load.workload === 'read') return `${formatCounted(load.queueDepth, 'reader')}, 1 MiB per call`;
   const differs = (field: 'batch' | 'blockSize'): boolean => steps.some((other) => other.load[field] !== load[field]);
@@ -61,18 +66,16 @@ export function bestOf(steps: readonly BenchReport[]): BenchReport {
 }
 
 /** Whether the run measured a given list of loads, as opposed to a search or a sustained load. */
-const isFixed = (run: BenchRun): boolean => run.p99Micros === undefined && run.sustained === undefined;
+export const isFixed = (run: BenchRun): boolean => run.p99Micros === undefined && run.sustained === undefined;
 
-const isSearched = (run: BenchRun, { unit }: Answer): boolean => run.p99Micros !== undefined && unit === 'writes/s';
-
-const stepOf = ({ steps }: BenchRun, { time }: Answer): BenchReport => steps.find((it) => it.time === time)!;
+export const stepOf = ({ steps }: BenchRun, { time }: Answer): BenchReport => steps.find((it) => it.time === time)!;
 
 /** Returns the loads from which the run's answers come. */
 export const answeringSteps = (run: BenchRun): BenchReport[] =>
   isFixed(run) ? run.steps : [...new Set(run.answers.map((answer) => stepOf(run, answer)))];
 
 export const formatIn = (unit: Answer['unit'], value: number): string =>
-  unit === 'µs' ? formatMicros(value) : unit === 'bytes/s' ? formatSpeed(value) : `${formatCount(value)}/s`;
+  unit === 'µs' ? formatMicros(value) : unit === 'bytes/s' ? formatSpeed(value) : `${formatCount(value)} IOPS`;
 
 export const formatRange = ({ unit, range }: Answer): string =>
   range?.map((it) => formatIn(unit, it)).join(' to ') ?? '';
@@ -86,65 +89,125 @@ const foundOf = ({ of, acknowledged, found, inSnapshot }: ReadBack): string => {
 /** Whether every acknowledged write was found, or has been replaced by a snapshot. */
 const isComplete = ({ acknowledged, found, inSnapshot }: ReadBack): boolean => found + inSnapshot === acknowledged;
 
+const clauses = (...all: string[]): string => all.filter((text) => text !== '').join('; ');
+
+/** Says why a search found no rate. Its last trial was at the lowest rate. */
+function whyNoRate(run: BenchRun, answer: Answer): string {
+  const { load, result } = stepOf(run, answer);
+  const { p99, count } = result.latencyMicros;
+  const lowest = `even at ${formatCount(load.rate ?? 0)} IOPS`;
+  if (p99 <= run.p99Micros!) return `the system fell behind ${lowest}`;
+  return `${lowest} it was ${formatMicros(p99)} (${formatCounted(count, 'sample')}); try a higher --p99`;
+}
+
 /**
- * Returns the verdict, which is good if the run is complete, no call failed and no write was lost. OVERLOADED errors
- * are ignored in a search for the highest rate, because a search overloads the system on purpose.
+ * Returns the verdict of a run that went wrong, or else null. OVERLOADED errors are ignored in a search, because a
+ * search overloads the system on purpose.
  */
-export function verdictOf(run: BenchRun): Tile {
+export function failureOf(run: BenchRun): Tile | null {
   const { steps, readBack } = run;
   const errors: Record<string, number> = {};
   for (const [code, count] of steps.flatMap(({ result }) => Object.entries(result.errors)))
     if (code !== 'OVERLOADED' || run.p99Micros === undefined) errors[code] = (errors[code] ?? 0) + count;
   const label = 'Verdict';
-  const note = readBack === null ? 'this run does not verify the writes on the disks' : foundOf(readBack);
+  const note = readBack === null ? '' : foundOf(readBack);
   if (readBack !== null && !isComplete(readBack)) return { label, value: '✗ Writes lost', note, health: 'bad' };
   const thrown = run.machine?.errors && describeErrors(run.machine.errors);
   if (thrown) return { label, value: '✗ Machine errors', note: thrown, health: 'bad' };
   const warning = (value: string, why: string): Tile => ({ label, value: `! ${value}`, note: why, health: 'warning' });
-  if (Object.keys(errors).length > 0) return warning('Calls failed', `${formatFailures(errors)}; ${note}`);
+  if (Object.keys(errors).length > 0) return warning('Calls failed', clauses(formatFailures(errors), note));
   if (!run.isComplete) return warning('Stopped early', 'not everything was measured');
   if (answeringSteps(run).some(({ result }) => result.acknowledged === 0))
     return warning('No answers', 'no call of a load was answered');
-  return { label, value: readBack === null ? '✓ No errors' : '✓ Verified', note, health: 'good' };
+  const missed = run.answers.find(({ kind, value }) => kind === 'within-p99' && value === 0);
+  if (missed === undefined) return null;
+  const { batch, blockSize } = stepOf(run, missed).load;
+  const isOnly = run.answers.some(({ kind, value }) => kind === 'within-p99' && value > 0);
+  const which = isOnly ? ` for ${batch} per call of ${formatSize(blockSize)}` : '';
+  return warning(`No rate within a p99 of ${formatMicros(run.p99Micros!)}${which}`, whyNoRate(run, missed));
+}
+
+/** The verdict is green only if nothing went wrong, and nothing casts doubt on the figures. */
+function verdictOf(run: BenchRun): Tile {
+  const failure = failureOf(run);
+  if (failure !== null) return failure;
+  const label = 'Verdict';
+  const found = run.readBack === null ? '' : foundOf(run.readBack);
+  if (warningsOf(run).length > 0)
+    return { label, value: '! Figures in doubt', note: clauses('see above', found), health: 'warning' };
+  if (found !== '') return { label, value: '✓ Verified', note: found, health: 'good' };
+  const writes = sum(run.steps.map(({ load, result }) => (load.workload === 'read' ? 0 : result.acknowledged)));
+  return { label, value: '✓ No errors', note: `${formatCounted(writes, 'write')} acknowledged`, health: 'good' };
 }
 
 export const limitTile = ({ what, remedy }: Limit, label = 'The limit'): Tile =>
   phraseTile(label, what, remedy === '' ? '' : `What would help: ${remedy}.`);
 
 /** Returns the short label of an answer: the part of its name before the colon. */
-export const labelOf = ({ name }: Answer): string => name.replace(/:.*/, '');
+const labelOf = ({ name }: Answer): string => name.replace(/:.*/, '');
+
+/** Returns the shortest name that tells an answer from the other answers of its run. */
+export function shortNameOf(run: BenchRun, answer: Answer): string {
+  const label = labelOf(answer);
+  if (run.answers.filter((it) => labelOf(it) === label).length === 1) return label;
+  const step = stepOf(run, answer);
+  return `${label}, ${isFixed(run) ? nameOf(step, run.steps) : formatSize(step.load.blockSize)}`;
+}
+
+/** Formats the queue depth of a load. An open load has no fixed depth, so Little's law estimates its typical depth. */
+export function depthOf({ load, result }: BenchReport): string {
+  if (load.rate === null) return formatCount(load.queueDepth);
+  return `~${formatCount(Math.ceil(((result.throughput / load.batch) * result.serviceMicros.p50) / 1e6))}`;
+}
 
 function answerTile(run: BenchRun, answer: Answer): Tile {
-  const { name, unit, value } = answer;
-  const { load, result } = stepOf(run, answer);
-  const inFlight = Math.ceil(((result.throughput / load.batch) * result.latencyMicros.p50) / 1e6);
-  const setting = load.workload === 'read' ? nameOf({ load }, []) : settingOf(load);
-  const searched = `${name.replace(/.*: /, '')}, queue depth about ${formatCount(inFlight)}`;
-  const note = isSearched(run, answer) ? searched : setting;
+  const { kind, unit, value, samples } = answer;
+  const step = stepOf(run, answer);
+  const { batch, blockSize } = step.load;
+  const ofLatency = [kind === 'queue-depth-1' && 'p50', formatCounted(samples ?? 0, 'sample')];
+  const ofRate = [
+    kind === 'within-p99' && `p99 ≤ ${formatMicros(run.p99Micros!)}`,
+    value > 0 && unit === 'writes/s' && formatSpeed(value * blockSize),
+    `block size ${formatSize(blockSize)}`,
+    value > 0 && `queue depth ${depthOf(step)}`,
+    batch > 1 && kind === undefined && `${batch} per call`,
+  ];
+  const note = (unit === 'µs' ? ofLatency : ofRate).filter(Boolean).join(', ');
   return { label: labelOf(answer), value: value === 0 ? 'none' : formatIn(unit, value), note };
 }
 
 function dropTile({ dropSecond }: NonNullable<BenchRun['sustained']>): Tile {
   const none = 'none: the throughput did not drop for good; a larger credit or cache needs a longer run';
   return phraseTile(
-    'Step',
+    'Drop',
     dropSecond === null ? none : `at ${formatClock(dropSecond)}, the throughput dropped, and stayed down until the end`,
   );
 }
 
-/** Returns all tiles of a run. If the run measured a list of fixed loads, only the best load's values get tiles. */
-export function tilesOf(run: BenchRun): Tile[] {
-  const shown = run.answers.filter((answer) => !isFixed(run) || stepOf(run, answer) === bestOf(run.steps));
-  const which = (answer: Answer): string =>
-    isFixed(run) ? nameOf(stepOf(run, answer), run.steps) : labelOf(answer).toLowerCase();
-  return [
-    verdictOf(run),
-    ...shown.map((answer) => answerTile(run, answer)),
-    ...(run.sustained === undefined ? [] : [dropTile(run.sustained)]),
-    ...run.answers.flatMap((answer) =>
-      answer.limit === null ? [] : limitTile(answer.limit, `Limit: ${which(answer)}`),
-    ),
-  ];
+/**
+ * Returns the answers that head a report, the main result first. That is the maximum rate of a search, the throughput
+ * of the best fixed load, or the throughput at the end of a sustained load.
+ */
+export function leadingAnswers(run: BenchRun): Answer[] {
+  const { answers } = run;
+  if (run.sustained !== undefined) return [...answers.slice(2), ...answers.slice(0, 2)];
+  if (isFixed(run)) return answers.filter((answer) => stepOf(run, answer) === bestOf(run.steps));
+  return answers.toSorted((left, right) => KINDS.indexOf(left.kind) - KINDS.indexOf(right.kind));
+}
+
+export function headlineOf(run: BenchRun): Headline {
+  const answers = leadingAnswers(run);
+  const limit = answers[0]?.limit;
+  const unreached = phraseTile('Limit', 'not reached: the system kept up with the given --rate');
+  return {
+    warnings: warningsOf(run),
+    tiles: [
+      verdictOf(run),
+      ...answers.map((answer) => answerTile(run, answer)),
+      ...(run.sustained === undefined ? [] : [dropTile(run.sustained)]),
+    ],
+    limit: limit ? limitTile(limit, 'Limit') : answers[0] && isKeptUp(stepOf(run, answers[0])) ? unreached : undefined,
+  };
 }
 
 /** Warns if calls were made noticeably later than they were due, because they had to wait for earlier calls. */
@@ -164,12 +227,31 @@ function unseenOf({ reader }: BenchReport): string[] {
   ];
 }
 
-/** Warns if an answer is too noisy to be reproduced. */
-function noiseOf(answer: Answer): string[] {
-  const { value, range } = answer;
-  if (value === 0 || isRepeatable(range)) return [];
-  const why = range === null ? 'were too short: give more --seconds' : `put it anywhere from ${formatRange(answer)}`;
-  return [`${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ${why}.`];
+/** Warns if a load did not reach the rate that the user asked for. */
+const shortfallOf = (step: BenchReport): string[] =>
+  step.load.rate === null || failedCalls(step.result) > 0 || isKeptUp(step)
+    ? []
+    : [
+        `only ${formatCount(step.result.throughput)} IOPS were reached, so the latencies grow with the length of the run`,
+      ];
+
+/** Warns, once for all of them, if the main result or a rate within the p99 is too noisy to be reproduced. */
+function spreadOf(run: BenchRun): string[] {
+  const rough = leadingAnswers(run).find(
+    ({ kind, value, range }, at) => (at === 0 || kind === 'within-p99') && value > 0 && !isRepeatable(range),
+  );
+  if (rough === undefined) return [];
+  const remedy = run.sustained === undefined ? 'Give more --seconds.' : 'Give a longer --sustain.';
+  if (rough.range === null) return [`The loads were too short to tell how much runs differ. ${remedy}`];
+  return [`${labelOf(rough)}: another run may give anything from ${formatRange(rough)}. ${remedy}`];
+}
+
+/** Warns if a p99 that is itself a result, or that decided a result, has too few samples. */
+function fewSamplesOf(run: BenchRun): string[] {
+  const decided = run.answers.filter(({ kind, value }) => value > 0 && (isFixed(run) || kind === 'within-p99'));
+  const fewest = Math.min(...decided.map((answer) => stepOf(run, answer).result.latencyMicros.count));
+  if (fewest >= MIN_SAMPLES.p99) return [];
+  return [`A p99 of ${formatCounted(fewest, 'sample')} is merely the slowest call. Give more --seconds.`];
 }
 
 /** Warns of servers that stopped answering or leading during the run. */
@@ -178,29 +260,32 @@ export function absencesOf({ steps, hardware }: BenchRun): string[] {
   return absencesIn(hardware, loads);
 }
 
-/** Returns the reasons to distrust the run's results as a whole. */
-const doubtsOf = (run: BenchRun): string[] => [
-  ...doubtsAbout(run.noise),
-  ...absencesOf(run),
-  ...run.answers.filter((it) => isSearched(run, it)).flatMap(noiseOf),
-];
+const aboutFixedLoads = (run: BenchRun, describe: (step: BenchReport) => string[]): string[] =>
+  isFixed(run) ? run.steps.flatMap((step) => describe(step).map((it) => `At ${nameOf(step, run.steps)}, ${it}.`)) : [];
 
-/** Returns all warnings about conditions that may have distorted the run's results. */
+/** Returns the reasons to doubt the run's results, the gravest first. */
 export function warningsOf(run: BenchRun): string[] {
-  const { steps, hardware } = run;
+  const { hardware } = run;
   const needed = quorumDisk(hardware, 'p50Micros') ?? Number.POSITIVE_INFINITY;
-  const ofLoad = (step: BenchReport) =>
-    [...lateCallsOf(step), ...unseenOf(step)].map((it) => `${nameOf(step, steps)}: ${it}.`);
   return [
-    ...doubtsOf(run),
+    ...absencesOf(run),
+    ...doubtsAbout(run.noise),
+    ...(run.machine ? refusalsOf(run.machine) : []),
+    ...aboutFixedLoads(run, (step) => [...shortfallOf(step), ...unseenOf(step)]),
     ...onePerDrive(hardware).flatMap((scribe) => {
       const { id, host, disk } = scribe;
       if (disk === null) return hardware.leader === null ? [] : `The disk of ${id} on ${host} could not be measured.`;
       if (disk.p50Micros < SLOWER * needed) return [];
       return `The ${driveName(hardware, scribe)} takes ${formatMicros(disk.p50Micros)} for a write. A quorum needs it only when another scribe fails.`;
     }),
-    ...(run.machine ? refusalsOf(run.machine) : []),
-    ...(isFixed(run) ? steps.flatMap(ofLoad) : []),
-    ...freshSegmentsOf(hardware),
+    ...spreadOf(run),
+    ...fewSamplesOf(run),
   ];
 }
+
+/** Returns facts that help to read the results, but cast no doubt on them. */
+export const noticesOf = (run: BenchRun): string[] => [
+  ...freshSegmentsOf(run.hardware),
+  ...aboutFixedLoads(run, lateCallsOf),
+  ...(run.readBack === null ? ['The writes were not read back. `bench --help` says when --verify does that.'] : []),
+];

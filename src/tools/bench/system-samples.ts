@@ -4,7 +4,7 @@
  */
 
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { startCpuMeter } from '../load/cpu.ts';
+import { startCpuMeter } from '../load/noise.ts';
 
 export interface SystemSample {
   /** The CPU time that the load generator and the servers on this machine used. */

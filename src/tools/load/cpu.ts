@@ -1,7 +1,6 @@
 /** Reads the CPU time of processes from /proc, so that benchmarks can report what a load costs in processor time. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { sum } from '../../base/statistics.ts';
-import { processorTimes } from '../../net/status/threads.ts';
 
 /** Clock ticks per second in /proc/PID/stat: 100 on every Linux that Node.js supports. */
 const TICKS_PER_SECOND = 100;
@@ -29,21 +28,4 @@ export function processTree(): { pids: ReadonlySet<number>; seconds: number } {
   // A loop over a set also visits the elements that are added meanwhile.
   for (const ancestor of pids) for (const { pid, parent } of all) if (parent === ancestor) pids.add(pid);
   return { pids, seconds: sum(all.filter(({ pid }) => pids.has(pid)).map((it) => it.seconds + it.childSeconds)) };
-}
-
-/**
- * Starts measuring CPU use. The returned function reports two values for the time since this call: `cpuSeconds` is the
- * CPU time of the processes in `pids`, and `othersShare` is the share (0 to 1) of the processors' time that all other
- * programs used.
- */
-export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {
-  const before = processorTimes();
-  const ownBefore = totalCpuSeconds(pids);
-  return () => {
-    const now = processorTimes();
-    const own = totalCpuSeconds(pids) - ownBefore;
-    const spent = (time: keyof typeof now): number => now[time] - before[time];
-    const others = (spent('busyMillis') - spent('stolenMillis') - 1000 * own) / (spent('totalMillis') || 1);
-    return { cpuSeconds: own, othersShare: Math.min(1, Math.max(0, others)) };
-  };
 }

@@ -11,8 +11,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatCounted, formatShare } from '../../base/format.ts';
 import { median, sum } from '../../base/statistics.ts';
-import type { ProcessTimes } from '../../net/status/threads.ts';
-import { processTree } from './cpu.ts';
+import { type ProcessTimes, processorTimes } from '../../net/status/threads.ts';
+import { processTree, totalCpuSeconds } from './cpu.ts';
 import type { Latencies, Percentile } from './latencies.ts';
 import type { MeasuredSystem } from './subject.ts';
 import type { Reading } from './utilization.ts';
@@ -31,6 +31,8 @@ const START_MILLIS = 500;
 const AGREEING = 1.2;
 /** Rounds agree if their throughput varies by at most this share. */
 const SPREAD = 0.1;
+/** A result below this part of a gate's threshold fails despite any noise: one stall can widen a range without end. */
+const COLLAPSED = 0.5;
 
 /** The noise on one host. Both shares are of the same processors and the same `seconds`, so their sum is at most 1. */
 export interface HostNoise {
@@ -67,6 +69,10 @@ function countersByHost(readings: readonly Reading[]): Map<string, Counters> {
 const cpuMillisOf = ({ cpuMillis, threads }: ProcessTimes): number =>
   typeof cpuMillis === 'number' ? cpuMillis : sum(threads.map(({ runMillis }) => runMillis));
 
+/** Returns the share of the processors' `total` time that was neither idle, nor stolen, nor our `own`. */
+const othersShareOf = ({ total, busy, stolen }: Record<'total' | 'busy' | 'stolen', number>, own: number): number =>
+  Math.min(1, Math.max(0, busy - stolen - own) / (total || 1));
+
 /** Returns null if a server came or went in between, because its unknown time would be blamed on other programs. */
 function noiseBetween(host: string, before: Counters, after: Counters): HostNoise | null {
   if (before.processes.size !== after.processes.size) return null;
@@ -82,9 +88,9 @@ function noiseBetween(host: string, before: Counters, after: Counters): HostNois
     if (spent('totalMillis') > widest.total)
       widest = { total: spent('totalMillis'), busy: spent('busyMillis'), stolen: spent('stolenMillis'), seconds };
   }
-  const { total, busy, stolen, seconds } = widest;
+  const { total, stolen, seconds } = widest;
   if (total === 0 || own < 0) return null;
-  return { host, seconds, others: Math.max(0, busy - stolen - own) / total, stolen: stolen / total };
+  return { host, seconds, others: othersShareOf(widest, own), stolen: stolen / total };
 }
 
 function joined(first: HostNoise | undefined, second: HostNoise): HostNoise {
@@ -160,12 +166,68 @@ export async function doubtsAtStart(processes: Processes): Promise<string[]> {
   return watch.found.filter(isNoisy).map((it) => `${takenFrom(it)} before the load began. ${remedyFor(it)}`);
 }
 
+/**
+ * Measures only this host and asks no server, so that it is cheap enough for each second of a load. The returned
+ * function reports the processor time of `pids` since this call, and the share that all other programs used.
+ */
+export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {
+  const before = processorTimes();
+  const ownBefore = totalCpuSeconds(pids);
+  return () => {
+    const now = processorTimes();
+    const cpuSeconds = totalCpuSeconds(pids) - ownBefore;
+    const spent = (time: keyof typeof now): number => now[time] - before[time];
+    const times = { total: spent('totalMillis'), busy: spent('busyMillis'), stolen: spent('stolenMillis') };
+    return { cpuSeconds, othersShare: othersShareOf(times, 1000 * cpuSeconds) };
+  };
+}
+
 /** Whether other programs used so much more than their `usual` share that it may explain a slow second. */
 export const isSurge = (share: number, usual: number): boolean => share > usual + SURGE;
 
 /** Whether another run can be expected to agree within 20 % with a result that has this confidence interval. */
 export const isRepeatable = (range: readonly [number, number] | null): boolean =>
   range !== null && range[1] < AGREEING * range[0];
+
+/** A measured value with its confidence interval, which is null if the measurement was too short. */
+interface Estimate {
+  readonly value: number;
+  readonly range: readonly [low: number, high: number] | null;
+}
+
+/**
+ * Whether two values differ by more than their noise. Their intervals must not overlap at all, because an interval
+ * reflects only the variation within one run, and separate runs vary more than that.
+ */
+export const areApart = ({ range: one }: Estimate, { range: other }: Estimate): boolean =>
+  one !== null && other !== null && (one[0] > other[1] || other[0] > one[1]);
+
+export type Outcome = 'passed' | 'failed' | 'too noisy';
+
+/**
+ * Judges whether `dividend / divisor` is at least `threshold`. The ratio passes if its whole confidence interval
+ * reaches the threshold, and fails if none of the interval does. Both values must be above 0.
+ *
+ * An interval cannot see a program that was busy during a whole run. Such noise in the run of the `baseline` may
+ * explain a pass, and in the run of the `candidate` a failure.
+ */
+export function judgeRatio(
+  dividend: Estimate,
+  divisor: Estimate,
+  threshold: number,
+  noise: Record<'baseline' | 'candidate', readonly HostNoise[] | undefined>,
+): Outcome {
+  const ratio = dividend.value / divisor.value;
+  if (ratio < COLLAPSED * threshold) return 'failed';
+  if (dividend.range === null || divisor.range === null) return 'too noisy';
+  // The relative errors of two independent measurements add in quadrature.
+  const margin = (ofDividend: number, ofDivisor: number): number =>
+    Math.exp(Math.hypot(Math.log(ofDividend / dividend.value), Math.log(ofDivisor / divisor.value)));
+  const low = ratio / margin(dividend.range[0], divisor.range[1]);
+  const high = ratio * margin(dividend.range[1], divisor.range[0]);
+  if (low >= threshold && !noise.baseline?.some(isNoisy)) return 'passed';
+  return high < threshold && !noise.candidate?.some(isNoisy) ? 'failed' : 'too noisy';
+}
 
 /** Returns a doubt if the throughputs of several rounds of one load typically deviate too much from their median. */
 export function doubtsAboutRounds(throughputs: readonly number[]): string[] {

@@ -17,7 +17,8 @@ const [STEPS = '', OWN_MACHINE = ''] = readFileSync(join(ROOT, 'docs/guides/thre
 async function follow(text: string, hosts: Hosts, operator: Operator): Promise<void> {
   const added = Object.entries({
     'fleet up': `--ssh-config ${hosts.sshConfig}`,
-    'bench --': '--seconds 12',
+    // These hosts share a few processors, and a search that finds no rate within its p99 fails.
+    'bench --': '--seconds 12 --p99 1s',
     tune: '--seconds 12',
   });
   const lines = [...text.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block]) => block!.split('\n'));

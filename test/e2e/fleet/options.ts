@@ -66,7 +66,7 @@ export async function lostConnection(hosts: Hosts): Promise<void> {
   const operator = new Operator(hosts);
   await operator.fleetUp();
   const bench = operator.start(`bench ${CLUSTER} --sustain 10 --out sustain.json`);
-  await until('some seconds of load', () => /^[5-9] s /m.test(bench.printed.stderr) || undefined);
+  await until('some seconds of load', () => /^[1-9]\d* s .* failed$/m.test(bench.printed.stderr) || undefined);
   // Kills both the ssh session and its shared master connection, which has changed its process title.
   execFileSync('pkill', ['-f', `^ssh[ :].*${hosts.folder}`]);
   const { code, stdout } = await bench.finished;

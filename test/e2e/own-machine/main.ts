@@ -30,11 +30,11 @@ test('bench loads a typed machine, and reports its commands and refusals', async
     export default defineMachine({ name: 'two', state: () => ({}), commands: (command) => ({
       yes: command(() => 1), no: command(() => { throw new Refusal('NO'); }) }) });`);
   const out = join(temporaryDirectory(), 'run.json');
-  const given = `--queue-depth 2 --seconds 1 --warmup-seconds 0 --scribe-count 1 --allow-buffered --base-port ${await reservePortBlock()}`;
+  const given = `--details --queue-depth 2 --seconds 1 --warmup-seconds 0 --scribe-count 1 --allow-buffered --base-port ${await reservePortBlock()}`;
   const { stdout, stderr } = await scriptorium('bench', '--machine', machine, '--out', out, ...given.split(' '));
   assert.match(
     stdout,
-    /\(empty\) +\d.*\nyes +\d.*\nno +100\s%.*Most calls of no \(it is refused with NO\)/s,
+    /Most calls of no \(it is refused with NO\).*\(empty\) +\d.*\nyes +\d.*\nno +100\s%/s,
     stdout + stderr,
   );
   assert.ok(Math.abs(JSON.parse(readFileSync(out, 'utf8')).machine.refusedShare - 0.5) < 0.2);

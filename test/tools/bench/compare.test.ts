@@ -7,10 +7,10 @@ import {
   commonAnswers,
   comparisonOf,
   differenceOf,
-  failuresOf,
+  gateOf,
   parseRun,
 } from '../../../src/tools/bench/compare.ts';
-import { madeUpRun } from './made-up-run.ts';
+import { BUSY_HOSTS, madeUpRun } from './made-up-run.ts';
 
 const around = (millis: number, length = 24): number[] =>
   Array.from({ length }, (_, second) => millis + (second % 3) / 10);
@@ -29,10 +29,10 @@ const noisy = await contender('noisy', [...around(4, 11), ...around(13, 13)]);
 const differences = (...pair: Contender[]) => commonAnswers(pair).map(([old, now]) => differenceOf(now!, old!));
 
 test('a difference counts as better or worse only if it exceeds the noise', async () => {
-  assert.deepEqual(differences(steady, slower), ['within the noise', 'worse', 'worse']);
-  assert.deepEqual(differences(fewer, steady), ['better', 'within the noise', 'within the noise']);
-  assert.equal(differences(steady, noisy)[1], 'within the noise');
-  assert.equal(differences(steady, await contender('short', [50]))[1], 'too short to tell');
+  assert.deepEqual(differences(steady, slower), ['unclear', 'worse', 'worse']);
+  assert.deepEqual(differences(fewer, steady), ['better', 'unclear', 'unclear']);
+  assert.equal(differences(steady, noisy)[1], 'unclear');
+  assert.equal(differences(steady, await contender('short', [50]))[1], 'unclear');
 });
 
 test('consecutive slow seconds widen the range more than scattered slow seconds', () => {
@@ -44,13 +44,40 @@ test('consecutive slow seconds widen the range more than scattered slow seconds'
   assert.ok(highOf((second) => second < 6) > 1.3 * highOf((second) => second % 4 === 0));
 });
 
-test('a gate fails a run below its share of the baseline, unless noise explains the difference', () => {
-  assert.match(failuresOf([steady, steady, fewer], 0.9).join(), /^fewer: Throughput: .* 50\/s instead of 100\/s$/);
+function failuresOf(all: readonly Contender[], share: number): string[] {
+  const { outcome, reasons } = gateOf(all, share);
+  assert.equal(outcome, 'failed');
+  return reasons;
+}
+
+test('a gate fails a lower rate or a higher latency than its share allows', () => {
+  assert.deepEqual(failuresOf([steady, steady, fewer], 0.9), ['fewer: "Throughput" is 50 IOPS instead of 100 IOPS']);
   assert.equal(failuresOf([steady, slower], 0.9).length, 2);
-  assert.deepEqual([...failuresOf([steady, slower], 0.8), ...failuresOf([steady, noisy], 0.9)], []);
+  assert.equal(gateOf([steady, slower], 0.8).outcome, 'passed');
 });
 
-test('a gate fails a run that is inconclusive', () => {
+for (const [ratio, spread, busy, outcome] of [
+  [0.95, 1.02, 'no', 'passed'],
+  [0.85, 1.02, 'no', 'failed'],
+  [0.95, 1.2, 'no', 'too noisy'],
+  [0.55, 1.36, 'no', 'failed'], // the two ranges touch
+  [0.55, 2, 'no', 'too noisy'],
+  [0.95, null, 'no', 'too noisy'],
+  [0.95, 1.02, 'the old', 'too noisy'],
+  [0.85, 1.02, 'the old', 'failed'],
+  [0.95, 1.02, 'the new', 'passed'],
+  [0.85, 1.02, 'the new', 'too noisy'],
+] as const)
+  test(`a gate of 0.9 says "${outcome}" to ${ratio}, with a spread of ${spread} and ${busy} run on busy hosts`, () => {
+    const runOf = (name: string, value: number): Contender => {
+      const range = spread && ([value / spread, value * spread] as const);
+      const answers = [{ ...steady.run.answers[0]!, value, range }];
+      return { name, run: { ...steady.run, answers, noise: name === busy ? BUSY_HOSTS : [] } };
+    };
+    assert.equal(gateOf([runOf('the old', 100), runOf('the new', 100 * ratio)], 0.9).outcome, outcome);
+  });
+
+test('a gate fails a run that went wrong', () => {
   const failure = (change: object): string =>
     failuresOf([steady, { name: 'new', run: { ...steady.run, ...change } }], 0.9).join();
   assert.match(failure({ isComplete: false }), /Stopped early/);
@@ -62,9 +89,9 @@ test('a gate fails a run that is inconclusive', () => {
 const changed = (change: Partial<Contender['run']>) => ({ name: 'other', run: { ...steady.run, ...change } });
 const valued = (value: number) => changed({ answers: [{ ...steady.run.answers[0]!, value, range: [0, 200] }] });
 
-test('a gate fails a baseline that is inconclusive', () => {
+test('a gate fails a baseline that went wrong', () => {
   assert.match(failuresOf([changed({ isComplete: false }), steady], 0.9).join(), /^other: Stopped early/);
-  assert.match(failuresOf([valued(0), steady], 0.9).join(), /^other: .*none was found/);
+  assert.match(failuresOf([valued(0), steady], 0.9).join(), /^other: .*was not found/);
 });
 
 test('a gate fails a run of another workload', () => {
@@ -73,7 +100,7 @@ test('a gate fails a run of another workload', () => {
 });
 
 test('a gate fails a collapse of throughput, however noisy the runs are', () => {
-  assert.match(failuresOf([valued(100), valued(10)], 0.9).join(), /10\/s instead of 100\/s/);
+  assert.match(failuresOf([valued(100), valued(10)], 0.9).join(), /10 IOPS instead of 100 IOPS/);
 });
 
 test('a comparison with prices names the fastest and the cheapest contender separately', () => {
@@ -83,9 +110,16 @@ test('a comparison with prices names the fastest and the cheapest contender sepa
   ]);
   assert.deepEqual(
     tiles.map(({ value }) => value),
-    ['steady', 'fewer', 'No clear winner', 'No clear winner'],
+    ['The runs differ', 'steady wins', 'fewer wins'],
   );
-  assert.equal(tiles[1]?.note, '10 for steady\n5 for fewer');
+  assert.equal(tiles[2]?.note, '10 for steady\n5 for fewer');
+});
+
+test('a run without a rate has no cost, and never wins', () => {
+  const cost = (...rates: number[]) =>
+    comparisonOf(rates.map((rate, at) => ({ ...valued(rate), name: 'ab'[at]!, price: 3.6 }))).tiles[2]!;
+  assert.equal(cost(0, 0).value, 'None in any run');
+  assert.deepEqual(cost(0, 100), { label: 'Cost/million', value: 'b wins', note: 'no rate for a\n10 for b' });
 });
 
 test('parseRun refuses text that is not a valid report', () => {

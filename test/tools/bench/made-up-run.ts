@@ -2,6 +2,7 @@
 
 import { Stages } from '../../../src/node/worker/health/stages.ts';
 import { limit } from '../../../src/tools/bench/limit.ts';
+import { curves } from '../../../src/tools/bench/plans/curves.ts';
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
 import { type BenchRun, fixedLoads, RUN_SCHEMA } from '../../../src/tools/bench/run.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
@@ -104,6 +105,39 @@ export async function madeUpRun(...wanted: readonly MadeUpStep[]): Promise<Bench
   };
   const plan = fixedLoads(steps.map(({ load }) => ({ ...load, seconds: 1, warmupSeconds: 0 })));
   const { signal } = new AbortController();
-  await plan({ run, system: UNOBSERVED, workload: 'append', signal, note() {}, measure: async () => steps.shift()! });
+  await plan({ run, system: UNOBSERVED, workload: 'append', signal, begin() {}, measure: async () => steps.shift()! });
   return run;
 }
+
+/**
+ * Runs the default plan on a made-up system that keeps up with 50,000 calls a second. `millisOf` gives the latency of
+ * a load that lasts `seconds`, and `closedRate` is the number of calls a second that a closed load reaches.
+ */
+export async function madeUpSearch(millisOf: (seconds: number) => number, closedRate = 60_000): Promise<BenchRun> {
+  const run = { ...(await madeUpRun()), readBack: null };
+  const model = madeUpStep({ queueDepth: 1, callsPerSecond: 1, millis: [1, 1, 1, 1] });
+  await curves({ p99Micros: 50_000, seconds: 120, calls: [1, 32].map((batch) => ({ batch, blockSize: 256 })) })({
+    run,
+    system: { ...UNOBSERVED, readings: async () => [], async *scan() {} },
+    workload: 'append',
+    signal: new AbortController().signal,
+    begin() {},
+    async measure({ seconds, queueDepth, rate, batch, blockSize }, reads) {
+      const closed = queueDepth === 1 || blockSize > 4096 ? 500 : closedRate;
+      const calls = rate === null ? closed : Math.min(rate / batch, 50_000);
+      const micros = 1000 * ((rate ?? 0) > calls * batch ? 900 : millisOf(seconds));
+      const latencyMicros = { ...model.result.latencyMicros, p50: micros, p99: micros, count: calls * seconds };
+      run.steps.push({
+        ...model,
+        time: new Date(run.steps.length).toISOString(),
+        load: { ...model.load, workload: reads ? 'read' : 'append', queueDepth, rate, batch, blockSize },
+        result: { ...model.result, seconds, throughput: calls * batch, latencyMicros, serviceMicros: latencyMicros },
+      });
+      return run.steps.at(-1)!;
+    },
+  });
+  return run;
+}
+
+/** Other programs used most of the processors of all three hosts. */
+export const BUSY_HOSTS = HARDWARE.hosts.map(({ name }) => ({ host: name, seconds: 120, others: 0.79, stolen: 0 }));

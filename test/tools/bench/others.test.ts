@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { ratiosOf, statsTable } from '../../../src/tools/bench/run-table.ts';
+import { ratiosOf, resultsTable } from '../../../src/tools/bench/run-table.ts';
 import { openOther } from '../../../src/tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -38,8 +38,8 @@ test('the table shows each other store below the same load, with a ratio', async
   const other = madeUpStep({ ...many, callsPerSecond: 100 });
   const run = { ...(await madeUpRun(one, many)), others: [{ ...other, load: { ...other.load, mode: 'lmdb' } }] };
   assert.deepEqual(
-    statsTable(run).rows.map(([name]) => name),
+    resultsTable(run).rows.map(([name]) => name),
     ['queue depth 1', 'queue depth 64', '  lmdb'],
   );
-  assert.deepEqual(ratiosOf(run), ['queue depth 64: writes/s are 3.00 × lmdb']);
+  assert.deepEqual(ratiosOf(run), ['queue depth 64: IOPS are 3.00 × lmdb']);
 });

@@ -114,7 +114,7 @@ test('a sustained load blames disk bandwidth only after a drop, and points to th
       system: { ...UNOBSERVED, hardware: async () => ({ ...HARDWARE, scribes }) },
       workload: 'append',
       signal: new AbortController().signal,
-      note() {},
+      begin() {},
       async measure() {
         const calls = run.steps.length < 4 ? 1000 : callsPerSecond;
         run.steps.push(madeUpStep({ queueDepth: 64, callsPerSecond: calls, millis: [0.5] }));
@@ -140,7 +140,7 @@ test('a search waits a limited time while the state is rebuilt for a snapshot', 
       system: { ...UNOBSERVED, readings },
       workload: 'append',
       signal: new AbortController().signal,
-      note() {},
+      begin() {},
       async measure() {
         askedAtLoad = asked;
         return unanswered;

@@ -3,23 +3,76 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HistogramLogReader } from 'hdr-histogram-js';
 import { describeRun } from '../../../src/cli/bench-table.ts';
+import { runProgress } from '../../../src/cli/output.ts';
 import { intervalLogOf } from '../../../src/tools/bench/interval-log.ts';
+import { openPoints } from '../../../src/tools/bench/load-curves.ts';
 import { runPageOf } from '../../../src/tools/bench/run-page.ts';
+import { resultsTable, tablesOf } from '../../../src/tools/bench/run-table.ts';
+import { failureOf } from '../../../src/tools/bench/summary.ts';
 import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
-import { madeUpRun } from './made-up-run.ts';
+import { BUSY_HOSTS, madeUpRun, madeUpSearch } from './made-up-run.ts';
 
 const one = { queueDepth: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] };
 const many = { queueDepth: 512, callsPerSecond: 300, millis: [4, 8, 4] };
 const run = await madeUpRun(one, many);
 
-test('the terminal output shows the results, the hardware and the ratios to the disk', () => {
-  const text = describeRun(run);
-  assert.ok(Math.max(...text.split('\n').map((line) => line.length)) <= 110, text);
-  assert.match(text, /^queue depth 1 +100 +0\.02 +400 µs +2\.00 +400 µs /m);
+const search = await madeUpSearch(() => 2);
+/** Only the short trials meet the goal. */
+const missed = await madeUpSearch((seconds) => (seconds < 1 ? 2 : 120));
+
+test('the report of a search has each result with its samples, and the limit once', () => {
+  const text = describeRun(search);
+  assert.match(
+    text,
+    /^Verdict +✓ No errors: \d+ writes acknowledged\nMaximum rate +60,000 IOPS: 15 MiB\/s, block size 256 B/,
+  );
+  assert.match(text, /^maximum rate +4 KiB +1,024 +60,000 +234 /m);
+  assert.match(text, /^p99 ≤ 50 ms +256 B +~95 +47,300 +12 +2\.00 ms +2\.00 ms +189,200$/m);
+  assert.match(text, /^queue depth 1 +256 B +1 +500 +0\.12 +2\.00 ms +2\.00 ms +2,000$/m);
+  assert.equal(describeRun(search, true).match(/What would help/g)?.length, 1);
+});
+
+test('a report with many doubts begins with them, is not green, and fits one screen', () => {
+  for (const given of [run, search, missed]) {
+    const text = describeRun({ ...given, noise: BUSY_HOSTS });
+    const lines = text.split('\n');
+    assert.ok(lines.length < 24 && lines.every(({ length }) => length <= 80), text);
+    assert.match(text, /^! Other programs used 79 %.*\nVerdict +! /s);
+    assert.match(text, /of vm3|--details shows \d more doubt/);
+  }
+});
+
+test('a search that found no rate fails, still has a maximum, and draws no dot within the goal', () => {
+  assert.equal(failureOf(missed)?.value, '! No rate within a p99 of 50.0 ms');
+  assert.match(describeRun(missed), /^Maximum rate +60,000 IOPS/m);
+  const dots = openPoints(missed, 'p99').filter(({ line }) => line.endsWith('256 B'));
+  assert.ok(dots.length > 0 && dots.every(({ micros }) => micros > 50_000));
+});
+
+test('the maximum rate is never below the rate within the p99', async () => {
+  assert.match(describeRun(await madeUpSearch(() => 2, 20_000)), /^Maximum rate +47,300 IOPS/m);
+});
+
+test('the details show the hardware, and compare only a like load with the disk', () => {
+  const text = describeRun(run, true);
   assert.match(text, /^vm2 +16 × one .* ext4 +nvme0n1 \(Samsung SSD 990, write back, FUA\)$/m);
-  assert.match(text, /^Throughput +300\/s: queue depth 512, 1 per call, 256 B/m);
-  assert.match(text, /^Limit: queue depth 512 +The disks' latency: made up\. What would help/m);
-  assert.match(text, /^Verdict +✓ Verified: 1,200 of 1,200 /m);
+  assert.match(text, /^queue depth 1 +– +400 µs +300 +2\.00 +1\.000 +4,096$/m);
+  assert.match(text, /^queue depth 512 +– +8\.00 ms +900 +1\.000 +4,096$/m);
+  for (const { head } of [resultsTable(run), ...tablesOf(run)]) assert.equal(new Set(head).size, head.length);
+});
+
+test('progress takes one line of a terminal, and few lines of a pipe', (context) => {
+  let second = 0;
+  context.mock.method(performance, 'now', () => 1000 * second);
+  const printed = (isTTY: boolean): string => {
+    let text = '';
+    const progress = runProgress({ isTTY, columns: 4, write: (piece) => (text += piece) });
+    for (second = 0; second < 120; second += 1) progress.update(`${second} s`);
+    progress.end();
+    return text;
+  };
+  assert.equal(printed(false), '0 s\n4 s\n16 s\n52 s\n');
+  assert.deepEqual(printed(true).split('\r\u001b[2K').slice(-3), ['118', '119', '']);
 });
 
 test('HdrHistogram reads every call from an interval log', () => {
@@ -32,7 +85,7 @@ test('HdrHistogram reads every call from an interval log', () => {
   );
 });
 
-test('a browser draws every series of every chart', NEEDS_BROWSER, () =>
+test('a browser draws every series of every chart', NEEDS_BROWSER, (context) =>
   withPage(async (page) => {
     await page.setContent(runPageOf(run));
     await page.locator('figure:last-of-type canvas').waitFor();
@@ -60,7 +113,7 @@ test('a browser draws every series of every chart', NEEDS_BROWSER, () =>
         ['1 per call'],
         ['queue depth 1', 'queue depth 512'],
         ['queue depth 1', 'queue depth 512'],
-        ['queue depth 1', 'queue depth 512', 'the disk alone'],
+        ['queue depth 1', 'queue depth 512', 'idle disk, queue depth 1, 4 KiB'],
       ],
     );
     const numberCell = page.locator('td.number').first();
@@ -69,5 +122,17 @@ test('a browser draws every series of every chart', NEEDS_BROWSER, () =>
       'right',
     );
     for (const { name, count } of charts.flat()) assert.ok(count > 100, `${name} has ${count} pixels`);
+
+    await context.test('and the first screen of a phone has the doubts, the result and the limit', async () => {
+      await page.setViewportSize({ width: 390, height: 660 });
+      await page.goto('about:blank');
+      await page.setContent(runPageOf({ ...missed, noise: BUSY_HOSTS }));
+      const visible = await page
+        .locator('.tile')
+        .evaluateAll((tiles) =>
+          tiles.filter((it) => it.getBoundingClientRect().bottom <= 660).map((it) => it.textContent),
+        );
+      assert.match(visible.join('\n'), /^Other programs.*\nVerdict.*\nMaximum rate.*\nLimit/);
+    });
   }),
 );

@@ -12,7 +12,7 @@ import { createInterface } from 'node:readline';
 import { describe, type TestContext, test } from 'node:test';
 import type { Limit } from '../../../src/tools/bench/limit.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
-import { warningsOf } from '../../../src/tools/bench/summary.ts';
+import { failureOf, warningsOf } from '../../../src/tools/bench/summary.ts';
 import { Cluster, type ClusterOptions, SMALL_SEGMENTS } from '../../../src/tools/cluster/cluster.ts';
 import { LazyDisk, noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { start } from '../../cli/program.ts';
@@ -54,7 +54,7 @@ interface Starved {
   readonly flags?: readonly string[];
 }
 
-const LOAD_BEGINS = /^bench( 1\/1|: one write)/;
+const LOAD_BEGINS = /^0 s {2}/;
 
 /** Runs `bench` on a starved cluster. Skips the test and returns null if this machine cannot starve the resource. */
 async function bench(context: TestContext, starved: Starved, plan: readonly string[]): Promise<BenchRun | null> {
@@ -92,8 +92,12 @@ async function bench(context: TestContext, starved: Starved, plan: readonly stri
           if (busy === 'load' && LOAD_BEGINS.test(line)) group!.add(child.pid!);
           if (busy === 'leader' && LOAD_BEGINS.test(line)) cluster.process('w1').kill('SIGURG');
         });
-      assert.deepEqual(await once(child, 'close'), [0, null], said);
-      return JSON.parse(readFileSync(report, 'utf8'));
+      const [code] = await once(child, 'close');
+      assert.ok(code === 0 || code === 5, said);
+      const run: BenchRun = JSON.parse(readFileSync(report, 'utf8'));
+      // A starved cluster may miss the p99 at every rate.
+      if (code === 5) assert.match(failureOf(run)!.value, /No rate within/, said);
+      return run;
     } finally {
       for (const disk of disks) await disk.unmount();
     }

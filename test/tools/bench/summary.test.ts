@@ -5,11 +5,11 @@ import { Stages, stagesBetween } from '../../../src/node/worker/health/stages.ts
 import { aloneTable } from '../../../src/tools/bench/host-tables.ts';
 import { outliersOf } from '../../../src/tools/bench/outliers.ts';
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
-import { warningsOf } from '../../../src/tools/bench/summary.ts';
+import { noticesOf, warningsOf } from '../../../src/tools/bench/summary.ts';
 import type { SystemSample } from '../../../src/tools/bench/system-samples.ts';
 import { DISK, HARDWARE, madeUpRun, madeUpStep, syncsOf } from './made-up-run.ts';
 
-const run = await madeUpRun({ queueDepth: 1, millis: [1], callsPerSecond: 10 });
+const run = await madeUpRun({ queueDepth: 1, millis: [1, 1, 1], callsPerSecond: 40 });
 const warnings = (change: Partial<typeof run>): string => warningsOf({ ...run, ...change }).join();
 
 test('a run warns of each noisy host', () => {
@@ -32,7 +32,7 @@ test('a run warns of a slow disk that the quorum hides', () => {
 test('a run says that it met fresh segments, unless a quorum of the scribes had others', () => {
   const withFresh = (...ids: string[]): string => {
     const scribes = HARDWARE.scribes.map((it) => ({ ...it, hasFreshSegments: ids.includes(it.id) }));
-    return warnings({ hardware: { ...HARDWARE, scribes } });
+    return noticesOf({ ...run, hardware: { ...HARDWARE, scribes } }).join();
   };
   assert.match(withFresh('a', 'c'), /^The cluster was new, so the load began on fresh segment files/);
   assert.equal(withFresh('a'), '');
@@ -42,10 +42,22 @@ test('a run warns when its highest rate is too uncertain to be repeatable', () =
   const rate = { ...run.answers[0]!, name: 'Highest rate', value: 100 };
   assert.match(
     warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [89, 119] }] }),
-    /cannot be expected to agree within 20 %/,
+    /another run may give anything from 89 IOPS to 119 IOPS/,
   );
-  assert.match(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: null }] }), /trials were too short/);
+  assert.match(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: null }] }), /loads were too short/);
   assert.equal(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 112] }] }), '');
+});
+
+test('a run warns of a p99 with too few samples', async () => {
+  assert.match(
+    warnings(await madeUpRun({ queueDepth: 1, millis: [1, 1, 1], callsPerSecond: 10 })),
+    /^A p99 of 30 samples/,
+  );
+});
+
+test('a run warns of a given rate that it did not reach', () => {
+  const steps = run.steps.map((step) => ({ ...step, load: { ...step.load, rate: 100 } }));
+  assert.match(warnings({ steps }), /^At 100\/s, only 40 IOPS were reached/);
 });
 
 test('a run warns of a leader or scribe that was away during one of its loads', () => {

@@ -4,19 +4,19 @@ import { test } from 'node:test';
 import { isNumberColumn, unbroken } from '../../../src/ops/web/browser/data.ts';
 import { loadCurves } from '../../../src/tools/bench/load-curves.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
-import { tilesOf } from '../../../src/tools/bench/summary.ts';
+import { headlineOf } from '../../../src/tools/bench/summary.ts';
 import { madeUpRun } from './made-up-run.ts';
 
 const run = await madeUpRun(
-  { queueDepth: 1, callsPerSecond: 100, millis: [0.4] },
-  { queueDepth: 64, callsPerSecond: 290, millis: [2] },
-  { queueDepth: 512, callsPerSecond: 300, millis: [16] },
+  { queueDepth: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] },
+  { queueDepth: 64, callsPerSecond: 290, millis: [2, 2, 2] },
+  { queueDepth: 512, callsPerSecond: 300, millis: [16, 16, 16] },
 );
 const shown = (given: BenchRun, label: string): string | undefined =>
-  tilesOf(given).find((tile) => tile.label === label)?.value;
+  headlineOf(given).tiles.find((tile) => tile.label === label)?.value;
 
 test('the tiles show the load with the lowest p99 of those that are about as fast as the fastest', () => {
-  assert.equal(shown(run, 'Throughput'), '290/s');
+  assert.equal(shown(run, 'Throughput'), '290 IOPS');
   assert.equal(shown(run, 'Latency, p99'), '2.00 ms');
 });
 
@@ -25,7 +25,7 @@ const steps = run.steps.map((step, at) =>
 );
 
 test('the tiles do not show a load with failed calls', () => {
-  assert.equal(shown({ ...run, steps }, 'Throughput'), '300/s');
+  assert.equal(shown({ ...run, steps }, 'Throughput'), '300 IOPS');
 });
 
 test('the verdict reports failed calls and lost writes', () => {

@@ -161,10 +161,10 @@ test("stress and bench work on an existing TLS cluster that loses its leader, an
     assert.equal(code, 0, stdout + stderr);
     assert.match(readFileSync(join(out, 'history.jsonl'), 'utf8'), /"client":"watcher1",.*"ending":"answered"/);
     const load = ['--queue-depth', '4', '--seconds', '1', '--warmup-seconds', '0'];
-    const measured = await operate(cluster, 'bench', ...load);
-    assert.match(measured, /^Records of synthetic load/);
-    assert.match(measured, /^a on .* MiB\/s .* MiB\/s$/m, 'the disk and the link were measured');
-    assert.match(measured, /^Limit: queue depth 4 +(?! |.*does not tell)/m);
+    const measured = await operate(cluster, 'bench', ...load, '--details');
+    assert.match(measured, /^Durable synthetic writes/m);
+    assert.match(measured, /^a quorum of .* MiB\/s .* MiB\/s$/m, 'the disks and the links were measured');
+    assert.match(measured, /^Limit +(?! |.*the lead has moved)/m);
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
     assert.match(plain.stderr, /BAD_CERTIFICATE: .*a certificate is required.*; give --tls/);
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);

@@ -3,11 +3,18 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { pageOf } from '../../../ops/web/report-page.ts';
 import { making } from '../../../storage/file-errors.ts';
-import { commonAnswers, comparisonOf, failuresOf, parseRun } from '../../../tools/bench/compare.ts';
+import { commonAnswers, comparisonOf, gateOf, overviewsOf, parseRun } from '../../../tools/bench/compare.ts';
 import type { BenchRun } from '../../../tools/bench/run.ts';
-import { describeSentences, describeTable, describeTiles, paragraphs } from '../../bench-table.ts';
+import {
+  describeBrief,
+  describeHeadline,
+  describeSentences,
+  describeTable,
+  describeTitled,
+  paragraphs,
+} from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { badOption, filePath, list, share } from '../../options/options.ts';
+import { badOption, filePath, list, share, toggle } from '../../options/options.ts';
 import { print } from '../../output.ts';
 
 const options = {
@@ -23,12 +30,15 @@ const options = {
   }),
   failBelow: share({
     description:
-      "Exit with status 5 if a result is below this fraction of the baseline's. With 0.8, a latency fails above " +
-      "1.25 times the baseline's (1 / 0.8). If the difference may be noise, the fraction is halved.",
+      "Exit with status 5 if a result is below this fraction of the baseline's, and with 7 if the runs are too noisy " +
+      "to tell. With 0.8, a latency fails above 1.25 times the baseline's (1 / 0.8).",
     defaultValue: 0,
   }),
+  details: toggle({ description: 'Also print the range, cost and limit of each result, the disks and the hosts.' }),
   html: filePath({ description: 'Write an HTML page with the curves, bottlenecks and hardware to this file.' }),
 };
+
+const EXIT_CODES = { passed: EXIT.done, failed: EXIT.foundWrong, 'too noisy': EXIT.inconclusive };
 
 async function read(file: string): Promise<BenchRun> {
   const text = await readFile(file, 'utf8').catch((error: Error) => {
@@ -60,7 +70,7 @@ export const benchCompare = defineCommand({
   examples: ['small.json large.json --price 0.52,1.03 --html compare.html', 'before.json after.json --fail-below 0.9'],
   operands: ['reports'],
   options,
-  async run({ reports, price, failBelow, html }) {
+  async run({ reports, price, failBelow, details, html }) {
     if (reports.length < 2) throw badOption('`bench compare` needs at least two reports');
     if (price.length > 0 && price.length !== reports.length)
       throw badOption(`--price must list ${reports.length} prices, one for each report and in the same order`);
@@ -71,17 +81,13 @@ export const benchCompare = defineCommand({
     // The workloads `synthetic` and `append` are comparable, because neither gives a state machine real work to do.
     const workloads = new Set(runs.map(({ steps }) => steps[0]!.load.workload.replace('synthetic', 'append')));
     if (workloads.size > 1) throw badOption(`the reports measure different workloads: ${[...workloads].join(' and ')}`);
-    const page = comparisonOf(all);
-    const failures = failBelow === 0 ? [] : failuresOf(all, failBelow);
+    const page = comparisonOf(all, failBelow);
     print(
-      paragraphs([
-        ...page.tables.map((table) => `${describeSentences([table.title])}\n${describeTable(table)}`),
-        describeTiles(page.tiles),
-        describeSentences(page.warnings),
-        describeSentences(failures.map((failure) => `failed: ${failure}`)),
-      ]),
+      details
+        ? paragraphs([describeHeadline(page), ...page.tables.map(describeTitled), describeSentences(page.summary)])
+        : describeBrief(page, paragraphs(overviewsOf(all, failBelow).map(describeTable))),
     );
     if (html !== undefined) await making(html, writeFile(html, pageOf(page)));
-    return failures.length === 0 ? EXIT.done : EXIT.foundWrong;
+    return failBelow === 0 ? EXIT.done : EXIT_CODES[gateOf(all, failBelow).outcome];
   },
 });

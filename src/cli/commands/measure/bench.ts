@@ -33,7 +33,7 @@ import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts
 import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../tools/bench/subjects/store.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
-import { verdictOf } from '../../../tools/bench/summary.ts';
+import { failureOf } from '../../../tools/bench/summary.ts';
 import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { localHardware } from '../../../tools/load/hardware.ts';
 import type { Subject } from '../../../tools/load/subject.ts';
@@ -160,6 +160,7 @@ const options = {
   basePort,
   transport,
   allowBuffered,
+  details: toggle({ description: 'Also print the limit of each result, the slowest calls, the disks and the hosts.' }),
   html: filePath({ description: 'Write a page with charts and results to this file.' }),
   out: outputPath({ description: 'Write the report to this file, as JSON for programs and `bench compare`.' }),
   hlog: filePath({ description: 'Write a HdrHistogram log to this file, with a histogram per second.' }),
@@ -497,9 +498,9 @@ export const bench = defineCommand({
     await check(settings);
     const signal = abortOnStopSignal();
     const run = await measureWhereAsked('bench', settings, signal, measureAll);
-    print(describeRun(run));
+    print(describeRun(run, settings.details));
     await writeReports(run, settings);
     if (signal.aborted) return EXIT.failed;
-    return verdictOf(run).health === 'good' ? EXIT.done : EXIT.foundWrong;
+    return failureOf(run) === null ? EXIT.done : EXIT.foundWrong;
   },
 });

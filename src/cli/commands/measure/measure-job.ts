@@ -33,6 +33,10 @@ async function measure({ version, command, settings, file, names }: Job): Promis
     names,
     note: (note) => send({ note }),
     progress: (progress) => send({ progress }),
+  }).catch(async (error) => {
+    // After a broken connection, the user's command waits for this file. Tell it that there is no report.
+    await replaceFile(file, 'null').catch(() => {});
+    throw error;
   });
   await replaceFile(file, JSON.stringify(result)).catch(() => {}); // send the result even if the disk is full
   return result;

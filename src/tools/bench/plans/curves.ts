@@ -1,6 +1,7 @@
 /**
- * The default plan of `scriptorium bench`. It measures the latency of a single write, then the highest rate of small
- * records that meets a p99 goal, and then the bandwidth of writing and reading large records.
+ * The default plan of `scriptorium bench`. It measures the latency of a single write. For small records, it then finds
+ * the highest rate that meets a p99 goal, and the maximum rate at any latency. Last come the maximum rate of records of
+ * 4 KiB, and the bandwidth of writing and reading large records.
  *
  * To find the highest rate, the plan runs one load after another, each at a fixed rate. Such a load is called a trial.
  *
@@ -12,7 +13,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatMicros, formatSize } from '../../../base/format.ts';
 import { MAX_BYTES_IN_FLIGHT } from '../../load/load.ts';
 import type { Scan } from '../../load/subject.ts';
-import { answerOf } from '../answer.ts';
+import { type Answer, answerOf } from '../answer.ts';
 import type { BenchReport, WorkloadName } from '../report.ts';
 import type { Bench, Plan, Step } from '../run.ts';
 import { bestOf } from '../summary.ts';
@@ -38,6 +39,10 @@ export const LARGE = { batch: 1, blockSize: 64 * 1024, queueDepth: 64, rate: nul
  */
 export const takesLarge = (workload: WorkloadName): boolean => ['append', 'synthetic', 'journal'].includes(workload);
 
+/** The block size for which the makers of drives state their IOPS. */
+const PAGE = { batch: 1, blockSize: 4096 };
+/** The queue depth of a closed load, unless the system is too slow for it or needs more. */
+const DEEP_QUEUE = 1024;
 const MEBIBYTE = 1024 * 1024;
 const MAX_CALLS_IN_FLIGHT = 16_384;
 /** The duration of the whole plan, divided by this number, gives the base duration `trial`. */
@@ -85,20 +90,20 @@ async function measureReads({ measure }: Bench, scan: Scan, queueDepth: number, 
 
 /** Measures the bandwidth of writing large records, their latency at several rates, and the bandwidth of reading. */
 async function measureLarge(bench: Bench, trial: number): Promise<void> {
-  const { run, system, measure, note } = bench;
+  const { run, system, measure, begin } = bench;
   const name = `records of ${formatSize(LARGE.blockSize)}`;
   const lasting = (length: number) => ({ ...LARGE, seconds: length * trial, warmupSeconds: (length * trial) / 5 });
-  note(`bench: ${name}`);
+  begin(`writing ${name}`);
   const closed = [await measure(lasting(6))];
   const queueDepth = boundedCalls(LARGE, 1 + QUEUE_SECONDS * closed[0]!.result.throughput);
   closed.push(await measure({ ...lasting(6), queueDepth }));
-  run.answers.push(answerOf(`Written: ${name}`, 'bytes/s', bestOf(closed)));
+  run.answers.push({ ...answerOf(`Written: ${name}`, 'bytes/s', bestOf(closed)), kind: 'written' });
   const peak = bestOf(closed).result.throughput;
   for (const share of SHARES_OF_PEAK)
     await measure({ ...lasting(0.75), queueDepth, rate: Math.ceil(share * peak) || 1 });
   const { scan } = system;
   if (scan === undefined) return;
-  note('bench: reading them');
+  begin(`reading ${name}`);
   // Start a scan on each scribe and leave it open. A scribe keeps the entries that an open scan still needs, so a
   // snapshot will not make it drop the records that are about to be written and read.
   const holds = Array.from({ length: system.scribes ?? 1 }, (_, reader) => scan(reader));
@@ -110,7 +115,7 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
     const seconds = Math.max(3 * trial, (2 * queueDepth) / (peak || 1));
     for (const readers of [holds.length, 2 * holds.length])
       reads.push(await measureReads(bench, scan, readers, seconds));
-    run.answers.push(answerOf(`Read: ${name}`, 'bytes/s', bestOf(reads)));
+    run.answers.push({ ...answerOf(`Read: ${name}`, 'bytes/s', bestOf(reads)), kind: 'read' });
   } finally {
     await Promise.all(holds.map((it) => it.return()));
   }
@@ -131,33 +136,46 @@ function betweenSnapshots(bench: Bench, seconds: number): Bench {
   return { ...bench, measure };
 }
 
+/**
+ * A stall can make the closed load slower than a trial of the search. That trial is then the maximum, and its range
+ * covers both loads.
+ */
+function atLeast(closed: Answer, trial: Omit<Answer, 'name'>): Answer {
+  if (closed.value >= trial.value) return closed;
+  const range: Answer['range'] = closed.range &&
+    trial.range && [closed.range[0], Math.max(closed.range[1], trial.range[1])];
+  return { ...closed, value: trial.value, time: trial.time, range };
+}
+
 /** Returns the default plan: a function that measures its loads, and adds their results to the run. */
 export const curves =
   ({ p99Micros, seconds, calls }: CurveOptions): Plan =>
   async (given) => {
     const bench = betweenSnapshots(given, seconds);
-    const { run, measure, note } = bench;
+    const { run, measure, begin } = bench;
     run.p99Micros = p99Micros;
     let trial = seconds / TRIALS_IN_RUN;
     const closed = (kind: Calls, queueDepth: number, length: number) =>
       measure({ ...kind, queueDepth, rate: null, seconds: length * trial, warmupSeconds: 2 * trial });
-    note('bench: one write at a time');
+    begin('queue depth 1');
     const lone = await closed({ ...calls[0]!, batch: 1 }, 1, Math.max(4, 1 / trial));
-    run.answers.push(answerOf(`One write, p50: ${formatSize(lone.load.blockSize)}`, 'p50', lone));
+    const latency = answerOf(`Latency at queue depth 1: p50, ${formatSize(lone.load.blockSize)}`, 'p50', lone);
+    run.answers.push({ ...latency, kind: 'queue-depth-1' });
     if (lone.result.acknowledged === 0) return;
     trial = Math.max(trial, (CALLS_IN_TRIAL * lone.result.latencyMicros.p50) / 1e6);
+    // The number of callers is limited so that all calls end before their deadline, even if they are served one by one.
+    const safeDepth = (kind: Calls): number =>
+      boundedCalls(kind, Math.min(DEEP_QUEUE, (QUEUE_SECONDS * lone.result.throughput) / kind.batch));
     for (const kind of calls) {
       const { batch, blockSize } = kind;
-      const name = `Highest rate, ${batch} per call: ${formatSize(blockSize)}, p99 within ${formatMicros(p99Micros)}`;
-      note(`bench: h${name.slice(1)}`);
-      // A closed-loop load comes first. It warms up the JIT compiler, and gives the search for the highest rate a
-      // starting point. The number of callers is limited so that all calls end before their deadline, even if they are
-      // served one at a time.
-      const callers = boundedCalls(kind, Math.min(1024, (QUEUE_SECONDS * lone.result.throughput) / batch));
+      const shape = `${batch === 1 ? '' : `, ${batch} per call`}: ${formatSize(blockSize)}`;
+      begin(`rate within p99, ${batch} per call`);
+      // A closed-loop load comes first. It warms up the JIT compiler, and gives the search a starting point.
+      const first = await closed(kind, safeDepth(kind), 2);
       const found = await highestRate({
         p99Micros,
         hardware: run.hardware,
-        closed: await closed(kind, callers, 2),
+        closed: first,
         lowestRate: LOWEST_CALLS_PER_SECOND * batch,
         measure(rate, length) {
           // Allow as many calls in flight as become due in twice the p99 goal, plus a few. A system that needs more is
@@ -166,7 +184,23 @@ export const curves =
           return measure({ ...kind, queueDepth, rate, seconds: length * trial, warmupSeconds: trial * 0.4 });
         },
       });
-      if (!bench.signal.aborted) run.answers.push({ name, ...found });
+      if (bench.signal.aborted) return;
+      const name = `Rate within p99${shape}, p99 within ${formatMicros(p99Micros)}`;
+      run.answers.push({ name, kind: 'within-p99', ...found });
+      begin(`maximum rate, ${batch} per call`);
+      // Queue up to a second of work, and at least as much as the rate within the p99 may have needed.
+      const callsPerSecond = Math.max(found.value, first.result.throughput) / batch;
+      const needed = callsPerSecond * Math.min(1, p99Micros / 1e6);
+      const queueDepth = boundedCalls(kind, Math.max(safeDepth(kind), Math.min(DEEP_QUEUE, callsPerSecond), needed));
+      const maximum = answerOf(`Maximum rate${shape}`, 'writes/s', await closed(kind, queueDepth, 4));
+      run.answers.push({ ...atLeast(maximum, found), kind: 'maximum' });
     }
-    if (takesLarge(bench.workload)) await measureLarge(bench, trial);
+    if (!takesLarge(bench.workload)) return;
+    if (calls.every(({ blockSize }) => blockSize < PAGE.blockSize)) {
+      const size = formatSize(PAGE.blockSize);
+      begin(`maximum rate of ${size}`);
+      const step = await closed(PAGE, safeDepth(PAGE), 4);
+      run.answers.push({ ...answerOf(`Maximum rate of ${size}: 1 per call`, 'writes/s', step), kind: 'maximum' });
+    }
+    await measureLarge(bench, trial);
   };

@@ -3,7 +3,7 @@
  * disk's burst credit or write cache is exhausted. It reports the results before and after the drop separately.
  */
 
-import { mean, median } from '../../../base/statistics.ts';
+import { mean, median, sum } from '../../../base/statistics.ts';
 import type { Hardware } from '../../load/hardware.ts';
 import { type Answer, rangeOf } from '../answer.ts';
 import { limitOf } from '../limit.ts';
@@ -42,12 +42,12 @@ export function dropIn(values: readonly number[]): number | null {
 
 export const sustain =
   (step: Step): Plan =>
-  async ({ run, system, measure, note, signal }) => {
+  async ({ run, system, measure, begin, signal }) => {
     const each = Math.ceil(step.seconds / PARTS);
-    note(`bench: ${settingOf(step)}, for ${step.seconds} s`);
+    begin(`a load of ${step.seconds} s`);
     for (let done = 0; done === 0 || (done < step.seconds && !signal.aborted); done += each)
       await measure({ ...step, seconds: Math.min(each, step.seconds - done), warmupSeconds: 0 });
-    if (!signal.aborted) note('bench: disks and links alone, again');
+    if (!signal.aborted) begin('the idle disks and links, again');
     const seconds = run.steps.flatMap((part) => part.result.perSecond.map((second) => ({ ...second, part })));
     const dropSecond = dropIn(seconds.map(({ acknowledged }) => acknowledged));
     // Measuring the hardware again may fail, for example on a full disk. The report must survive that.
@@ -66,7 +66,7 @@ export const sustain =
       const p99s = during.flatMap(({ p99Micros }) => p99Micros || []);
       return [
         { ...answer('Written', 'bytes/s', mean(bytes) || 0, bytes), limit },
-        answer('Usual p99', 'µs', median(p99s) ?? 0, p99s),
+        { ...answer('Usual p99', 'µs', median(p99s) ?? 0, p99s), samples: sum(bytes) / step.blockSize / step.batch },
       ];
     };
     const middle = dropSecond ?? seconds.length >> 1;
