@@ -59,7 +59,8 @@ export function describeHeadline({ warnings, tiles, limit }: Headline): string {
 
 /**
  * Formats a headline and the paragraphs `below` it for one screen. If the screen is too small, the last doubts are only
- * counted. The first doubt and all results are always shown. `flag` is the option that shows all doubts.
+ * counted, and then the blank lines go. The first doubt and all results are always shown.
+ * `flag` is the option that shows all doubts.
  */
 export function describeScreen(headline: Headline, below: readonly string[], flag: string): string {
   for (let shown = headline.warnings.length; ; shown -= 1) {
@@ -67,7 +68,8 @@ export function describeScreen(headline: Headline, below: readonly string[], fla
     const more = hidden === 0 ? [] : [`${flag} shows ${formatCounted(hidden, 'more doubt')}.`];
     const warnings = [...headline.warnings.slice(0, shown), ...more];
     const text = paragraphs([describeHeadline({ ...headline, warnings }), ...below]);
-    if (shown <= 1 || text.split('\n').length <= LINES) return text;
+    if (text.split('\n').length <= LINES) return text;
+    if (shown <= 1) return text.replaceAll('\n\n', '\n');
   }
 }
 

@@ -139,7 +139,7 @@ export function overviewsOf(all: readonly Contender[], share: number): Table[] {
     rows: commonAnswers([baseline, contender]).map((pair) => {
       const [old, now] = pair as [Answer, Answer];
       return [
-        shortNameOf(baseline.run, old),
+        shortNameOf(baseline.run, old).replace(' per call', '/call'),
         ...pair.map((it) => shownValue(it).replace(' IOPS', '/s')),
         ratioOf(now, old),
         share === 0 ? differenceOf(now, old) : outcomeOf(contender, baseline, old, share),
@@ -224,10 +224,10 @@ function chartsOf(all: readonly Contender[]): Chart[] {
 }
 
 /** Returns the doubts of all runs, beginning with the gravest of each run. A doubt that runs share is said once. */
-function doubtsOf(all: readonly Contender[]): string[] {
+function doubtsOf(all: readonly Contender[], hasGate: boolean): string[] {
   const common = commonAnswers(all).flat();
   const doubts = all.flatMap(({ name, run }) => {
-    const failure = failureOf(run);
+    const failure = hasGate ? null : failureOf(run); // the verdict of a gate names a failure itself
     const alone = run.answers.filter((answer) => !common.includes(answer)).map((answer) => answer.name);
     return [
       ...(failure === null ? [] : [`${failure.value.slice(2)}: ${failure.note}.`]),
@@ -252,7 +252,7 @@ export function comparisonOf(all: readonly Contender[], share = 0): Page {
   return {
     title: all.map(({ name }) => name).join(' beside '),
     subtitle: subjectOf(baseline),
-    warnings: doubtsOf(all),
+    warnings: doubtsOf(all, share > 0),
     tiles: [
       share === 0 ? differencesTile(all) : gateTile(all, share),
       ...(main === undefined ? [] : tilesOf(main, all, shortNameOf(baseline, main[0]!))),

@@ -246,6 +246,20 @@ function spreadOf(run: BenchRun): string[] {
   return [`${labelOf(rough)}: another run may give anything from ${formatRange(rough)}. ${remedy}`];
 }
 
+/** Explains a seeming contradiction: a closed load kept the p99 at twice the rate that the search has found, or more. */
+function hiddenStallsOf(run: BenchRun): string[] {
+  const kept = answeringSteps(run).filter(({ result }) => result.latencyMicros.p99 <= (run.p99Micros ?? 0));
+  const isBeaten = (answer: Answer): boolean => {
+    const { batch, blockSize } = stepOf(run, answer).load;
+    const alike = kept.filter(({ load }) => load.rate === null && load.batch === batch && load.blockSize === blockSize);
+    return alike.some(({ result }) => result.throughput > 2 * answer.value);
+  };
+  if (!run.answers.some((it) => it.kind === 'within-p99' && isBeaten(it))) return [];
+  return [
+    'A fixed queue depth kept the p99 at a rate that the search missed. Such a load hides stalls, because it makes no new calls during them.',
+  ];
+}
+
 /** Warns if a p99 that is itself a result, or that decided a result, has too few samples. */
 function fewSamplesOf(run: BenchRun): string[] {
   const decided = run.answers.filter(({ kind, value }) => value > 0 && (isFixed(run) || kind === 'within-p99'));
@@ -278,6 +292,7 @@ export function warningsOf(run: BenchRun): string[] {
       if (disk.p50Micros < SLOWER * needed) return [];
       return `The ${driveName(hardware, scribe)} takes ${formatMicros(disk.p50Micros)} for a write. A quorum needs it only when another scribe fails.`;
     }),
+    ...hiddenStallsOf(run),
     ...spreadOf(run),
     ...fewSamplesOf(run),
   ];

@@ -53,6 +53,10 @@ test('the maximum rate is never below the rate within the p99', async () => {
   assert.match(describeRun(await madeUpSearch(() => 2, 20_000)), /^Maximum rate +47,300 IOPS/m);
 });
 
+test('a report explains a closed load that kept the p99 far above the rate that the search found', async () => {
+  assert.match(describeRun(await madeUpSearch(() => 2, 120_000)), /^! A fixed queue depth kept the p99/);
+});
+
 test('the details show the hardware, and compare only a like load with the disk', () => {
   const text = describeRun(run, true);
   assert.match(text, /^vm2 +16 × one .* ext4 +nvme0n1 \(Samsung SSD 990, write back, FUA\)$/m);
