@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../../src/node/client/client.ts';
-import { verdictOf } from '../../../src/tools/bench/summary.ts';
+import { failureOf } from '../../../src/tools/bench/summary.ts';
 import { loadMachine } from '../../../src/tools/machine/calls.ts';
 import { costTable, measureCommands, refusalsOf } from '../../../src/tools/machine/costs.ts';
 import { machineSubject, watchTimers } from '../../../src/tools/machine/target.ts';
@@ -82,7 +82,7 @@ test('a typed machine whose command and timer throw', async (context) => {
     for (const _ of machine.commands) await target().caller()();
     await countTimers();
     assert.equal(target().counts.refused, 1);
-    const { health, note } = verdictOf({ steps: [], readBack: null, machine: { errors } } as never);
+    const { health, note } = failureOf({ steps: [], readBack: null, machine: { errors } } as never)!;
     assert.equal(health, 'bad');
     assert.match(note, /^1 command and \d+ timer runs? threw an error; fix the command bug: .*cents/);
   });
