@@ -7,6 +7,7 @@ import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/w
 import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
+import { MIN_SAMPLES } from '../load/noise.ts';
 import { onHosts, threadsTable } from './host-tables.ts';
 import { loadCurves, openCurves, openPoints, searchedRates } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
@@ -22,7 +23,7 @@ import {
   tablesOf,
   writesOf,
 } from './run-table.ts';
-import { bestOf, headlineOf, MIN_SAMPLES, nameOf, noticesOf } from './summary.ts';
+import { bestOf, headlineOf, nameOf, noticesOf } from './summary.ts';
 
 const PERCENTILES = ['p50', 'p90', 'p99', 'p999', 'p9999'] as const;
 

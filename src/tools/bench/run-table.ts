@@ -8,6 +8,7 @@ import { STAGES } from '../../node/worker/health/stages.ts';
 import type { Table } from '../../ops/web/report-page.ts';
 import { type Hardware, onePerDrive, quorumDisk, sharersOf } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
+import { MIN_SAMPLES } from '../load/noise.ts';
 import { costTable } from '../machine/costs.ts';
 import type { Answer } from './answer.ts';
 import { aloneTable, hostsTable } from './host-tables.ts';
@@ -18,7 +19,6 @@ import {
   depthOf,
   isFixed,
   leadingAnswers,
-  MIN_SAMPLES,
   nameOf,
   shortNameOf,
   stepOf,

@@ -18,7 +18,7 @@ import { sum } from '../../base/statistics.ts';
 import { formatClock } from '../../ops/web/browser/data.ts';
 import { type Headline, phraseTile, type Tile } from '../../ops/web/report-page.ts';
 import { driveName, freshSegmentsOf, onePerDrive, quorumDisk } from '../load/hardware.ts';
-import { doubtsAbout, isRepeatable } from '../load/noise.ts';
+import { doubtsAbout, doubtsAboutSamples, isRepeatable } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { absencesIn } from '../load/utilization.ts';
 import { refusalsOf } from '../machine/costs.ts';
@@ -35,8 +35,6 @@ const AS_FAST = 0.95;
  * commit quorum of N, the reference disk is the Nth fastest.
  */
 const SLOWER = 4;
-/** With fewer samples than these, a percentile is merely the slowest call. */
-export const MIN_SAMPLES = { p50: 2, p90: 10, p99: 100, p999: 1000, p9999: 10_000 };
 /** The order in which the results of a search are shown. */
 const KINDS: readonly Answer['kind'][] = ['maximum', 'within-p99', 'queue-depth-1', 'written', 'read'];
 
@@ -263,9 +261,7 @@ function hiddenStallsOf(run: BenchRun): string[] {
 /** Warns if a p99 that is itself a result, or that decided a result, has too few samples. */
 function fewSamplesOf(run: BenchRun): string[] {
   const decided = run.answers.filter(({ kind, value }) => value > 0 && (isFixed(run) || kind === 'within-p99'));
-  const fewest = Math.min(...decided.map((answer) => stepOf(run, answer).result.latencyMicros.count));
-  if (fewest >= MIN_SAMPLES.p99) return [];
-  return [`A p99 of ${formatCounted(fewest, 'sample')} is merely the slowest call. Give more --seconds.`];
+  return decided.flatMap((answer) => doubtsAboutSamples(stepOf(run, answer).result.latencyMicros, 'p99')).slice(0, 1);
 }
 
 /** Warns of servers that stopped answering or leading during the run. */

@@ -239,7 +239,7 @@ export function doubtsAboutRounds(throughputs: readonly number[]): string[] {
 }
 
 /** With fewer samples than these, a percentile is just the slowest call. */
-const MIN_SAMPLES: Record<Percentile, number> = { p50: 2, p90: 10, p99: 100, p999: 1000, p9999: 10_000, max: 1 };
+export const MIN_SAMPLES: Record<Percentile, number> = { p50: 2, p90: 10, p99: 100, p999: 1000, p9999: 10_000, max: 1 };
 
 /** Returns a doubt if there are too few samples for the percentile on which a result rests. */
 export const doubtsAboutSamples = ({ count }: Latencies, percentile: Percentile): string[] =>

@@ -23,7 +23,7 @@ import { failedCalls, measureTarget } from '../bench/report.ts';
 import { type Hardware, lastOfQuorum } from '../load/hardware.ts';
 import { countsOf, LatencyHistogram } from '../load/latencies.ts';
 import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
-import { doubtsAtStart, type HostNoise, NoiseWatch, startCpuMeter } from '../load/noise.ts';
+import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';

@@ -49,10 +49,7 @@ test('a run warns when its highest rate is too uncertain to be repeatable', () =
 });
 
 test('a run warns of a p99 with too few samples', async () => {
-  assert.match(
-    warnings(await madeUpRun({ queueDepth: 1, millis: [1, 1, 1], callsPerSecond: 10 })),
-    /^A p99 of 30 samples/,
-  );
+  assert.match(warnings(await madeUpRun({ queueDepth: 1, millis: [1, 1, 1], callsPerSecond: 10 })), /only 30 samples/);
 });
 
 test('a run warns of a given rate that it did not reach', () => {
