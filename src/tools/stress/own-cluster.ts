@@ -199,6 +199,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     prefix: '',
     faults: {
       names: options.faults,
+      hasLongOutages: cluster.shards.length > 1,
       async inject(name, earlier) {
         const random = new Random(options.seed + earlier.length + 1);
         // A fault that aims at a leader, a snapshot or an archive takes those of one shard.

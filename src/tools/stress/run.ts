@@ -302,8 +302,8 @@ class Stress {
       await checked;
       checked = this.#closePhase((it) => it.closePhase());
       checked.catch(() => {}); // a rejection is thrown later, where `checked` is awaited
-      // The reads of a check would time out while hosts reboot, so no check runs beside a fault that may be a reboot.
-      if (faults?.mayReboot) await checked;
+      // The reads of a check would time out during a long outage, so no check runs beside a fault that may cause one.
+      if (faults?.hasLongOutages) await checked;
       nowSeconds = timeline.seconds;
     }
     await checked;

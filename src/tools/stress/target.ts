@@ -56,8 +56,8 @@ export interface TargetFaults {
   readonly names: readonly FaultName[];
   /** The rough duration of each fault that takes much longer here than on a local cluster. */
   readonly typicalSeconds?: { readonly [name in FaultName]?: number };
-  /** True if some fault reboots the hosts. */
-  readonly mayReboot?: boolean;
+  /** True if a recovery may take over a minute: hosts reboot, or all workers of many shards start on one host. */
+  readonly hasLongOutages?: boolean;
   /** Injects a fault and ends it. Resolves to a description of what was done. */
   inject(name: FaultName, earlier: readonly FaultRecord[]): Promise<string>;
   /** Waits until there is a leader, and every server has the committed entries. */

@@ -175,7 +175,7 @@ export async function stressFleet(
     faults: {
       names: faults,
       typicalSeconds: { 'power-loss': REBOOT_SECONDS },
-      mayReboot: faults.includes('power-loss'),
+      hasLongOutages: faults.includes('power-loss'),
       inject(name, earlier) {
         const random = new Random(options.seed + earlier.length + 1);
         const round = earlier.filter((fault) => fault.name === name).length;
