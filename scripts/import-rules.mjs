@@ -21,7 +21,7 @@ const LAYERS = {
   ops: ['web', 'archive', 'operator', 'admin', 'bootstrap'],
   apps: ['resp', 'kv', 'redis', 'logs', 'streams', 'typed', 'testing'],
   embed: ['channel', 'handlers', 'machines'],
-  tools: ['load', 'cluster', 'machine', 'fleet', 'bench', 'tune', 'stress'],
+  tools: ['load', 'cluster', 'machine', 'fleet', 'bench', 'tune', 'drive', 'stress'],
   cli: ['options', 'services', 'commands'],
 };
 

@@ -140,6 +140,8 @@ const FILES = {
     'tools/bench/etcd',
     'tools/bench/run-report',
     'tools/bench/starved',
+    'tools/drive/burn-in',
+    'tools/drive/power-test',
     'tools/stress/mutants',
     'tools/stress/stress',
     'tools/tune/apply',

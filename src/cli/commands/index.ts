@@ -109,8 +109,16 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./measure/measure-job.ts')).measureJob,
     },
     stress: {
-      summary: 'run a cluster under faults, and check that its guarantees held',
-      command: async () => (await import('./measure/stress.ts')).stress,
+      summary: 'check a cluster under faults, or a drive under load and power cuts',
+      commands: async () => [
+        (await import('./measure/stress.ts')).stress,
+        ...(await import('./measure/stress-drive.ts')).DRIVE_COMMANDS,
+      ],
+    },
+    'power-job': {
+      summary: 'write or verify the records of a power test on this host',
+      hidden: true,
+      command: async () => (await import('./measure/power-job.ts')).powerJob,
     },
     'probe-disk': {
       summary: 'measure the disk in every write mode',

@@ -192,6 +192,12 @@ const HOST: TextRule = {
   test: (value) => isIP(value) !== 0 || (value.length <= 253 && /^(?:\*\.)?[\w-]+(?:\.[\w-]+)*$/.test(value)),
 };
 
+export const SSH_DESTINATION: TextRule = {
+  placeholder: 'host',
+  rule: 'an ssh destination, such as vm1 or admin@10.0.0.1',
+  test: (value) => /^\w[\w.@:/[\]-]*$/.test(value),
+};
+
 const HOLDER: TextRule = {
   placeholder: 'role/name',
   rule: "a certificate's role and name, like client/app",

@@ -52,7 +52,7 @@ export const limit = (kind: Limit['kind'], evidence: string): Limit => ({
 });
 
 /** A processor or thread counts as saturated if it is busy for at least this share of the time. */
-const BUSY = 0.85;
+export const BUSY = 0.85;
 /** A thread that runs for this share of the time effectively has its own core, so more cores would not help it. */
 const OWN_CORE = 0.75;
 /**

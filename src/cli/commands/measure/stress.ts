@@ -130,7 +130,7 @@ const WITHOUT_RECORDS =
 const PROGRESS_LINES = 20;
 
 /** Creates `directory` if it is missing. Rejects with NOT_EMPTY if it holds files. */
-async function makeEmpty(directory: string): Promise<void> {
+export async function makeEmpty(directory: string): Promise<void> {
   await making(directory, mkdir(directory, { recursive: true }));
   if ((await readdir(directory)).length > 0)
     throw new ScriptoriumError('NOT_EMPTY', `${directory} is not empty; choose another directory with --out-dir`);

@@ -23,6 +23,7 @@ import {
   identifiers,
   integer,
   list,
+  SSH_DESTINATION,
   toggle,
 } from '../../options/options.ts';
 import { FLEET_CLUSTER_FILE } from '../../options/shared.ts';
@@ -32,11 +33,7 @@ import { forWorkers, workerOptions } from './fleet-workers.ts';
 
 const parent = 'fleet';
 
-const sshNames = list({
-  placeholder: 'host',
-  rule: 'an ssh destination, such as vm1 or admin@10.0.0.1',
-  test: (value) => /^\w[\w.@:/[\]-]*$/.test(value),
-});
+const sshNames = list(SSH_DESTINATION);
 
 const cluster = filePath({ description: 'Cluster file that `fleet up` created.', defaultValue: FLEET_CLUSTER_FILE });
 

@@ -6,6 +6,7 @@ import { openInScratchDirectory } from '../../../storage/scratch-directory.ts';
 import type { Settings } from '../../../wire/client-protocol.ts';
 import { LOCAL_LOG } from '../../load/hardware.ts';
 import { type Calls, ownReading, type Subject } from '../../load/subject.ts';
+import type { Reading } from '../../load/utilization.ts';
 import { appendWorkload } from '../../load/workload.ts';
 import { UNOBSERVED } from './kv.ts';
 import { Written } from './written.ts';
@@ -29,6 +30,13 @@ type JournalSubject = Subject & { reopen(limits: Settings): Promise<void> };
 export const journalSubject = (options: JournalOptions): Promise<JournalSubject> =>
   openInScratchDirectory(options.parentDirectory, (directory) => openIn(directory, options));
 
+/** Reads the resource counters of this process, which both makes the load and writes `log`. */
+export function journalReading(log: DurableLog): Reading {
+  const { syncs, blockBytes: bytes } = log.stats();
+  const { host, usage } = ownReading();
+  return { id: LOCAL_LOG, host, roles: ['scribe', 'load'], usage: { ...usage, written: { bytes, syncs } } };
+}
+
 async function openIn(directory: string, { allowBuffered, verify }: JournalOptions): Promise<JournalSubject> {
   const options = { directory: join(directory, 'log'), create: true, allowBuffered };
   let log = await DurableLog.open(options);
@@ -51,11 +59,7 @@ async function openIn(directory: string, { allowBuffered, verify }: JournalOptio
       directIo,
       writeMode,
       directory,
-      async readings() {
-        const { syncs, blockBytes: bytes } = log.stats();
-        const { host, usage } = ownReading();
-        return [{ id: LOCAL_LOG, host, roles: ['scribe', 'load'], usage: { ...usage, written: { bytes, syncs } } }];
-      },
+      readings: async () => [journalReading(log)],
       async *scan() {
         scans += 1;
         try {

@@ -1,0 +1,253 @@
+/**
+ * `stress burn-in`, `stress power-cut` and `stress power-check`: test one drive, without a cluster. This file has the
+ * options and the output; src/tools/drive does the work.
+ */
+import { readFile } from 'node:fs/promises';
+import { join, posix, resolve } from 'node:path';
+import { formatCounted, formatShare, formatSpan, formatSpeed } from '../../../base/format.ts';
+import { random } from '../../../base/random.ts';
+import { replaceFile } from '../../../ops/operator/files/directories.ts';
+import { type Page, pageOf } from '../../../ops/web/report-page.ts';
+import { type BurnInProgress, checkBurnIn, runBurnIn } from '../../../tools/drive/burn-in.ts';
+import { burnInPage, POWER_CUT_AFTER_SECONDS, powerPage } from '../../../tools/drive/pages.ts';
+import { type PowerRun, parsePowerRun } from '../../../tools/drive/power-format.ts';
+import { judge, newPowerRun, PowerTest } from '../../../tools/drive/power-test.ts';
+import { spaceIn } from '../../../tools/drive/records.ts';
+import { sh } from '../../../tools/fleet/shell.ts';
+import { describeScreen, describeSentences } from '../../bench-table.ts';
+import { type Command, defineCommand, EXIT } from '../../command.ts';
+import { abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
+import { badOption, bytesIn, directoryPath, filePath, integer, SSH_DESTINATION, text } from '../../options/options.ts';
+import { print, printable, runProgress } from '../../output.ts';
+import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
+import { makeEmpty } from './stress.ts';
+
+const parent = 'stress';
+const SAVE_MILLIS = 10_000;
+
+const EXIT_CODES = {
+  valid: EXIT.done,
+  kept: EXIT.done,
+  invalid: EXIT.foundWrong,
+  lost: EXIT.foundWrong,
+  unknown: EXIT.failed,
+  running: EXIT.failed,
+};
+
+const newSeed = (): number => Math.floor(random() * 2 ** 32);
+
+/** Shows the progress of a run, and keeps its report up to date. A report that cannot be saved does not end the run. */
+class Reporter {
+  readonly progress = runProgress();
+  readonly directory: string;
+  #saved = Promise.resolve(true);
+  #isResting = false;
+
+  constructor(directory: string) {
+    this.directory = resolve(directory);
+  }
+
+  /** Replaces both files atomically. Resolves with whether that has worked. */
+  save(page: Page): Promise<boolean> {
+    this.#saved = this.#saved.then(async (wasSaved) => {
+      try {
+        await replaceFile(join(this.directory, 'report.json'), `${JSON.stringify(page.report, null, 2)}\n`);
+        await replaceFile(join(this.directory, 'report.html'), pageOf(page));
+        return true;
+      } catch (error) {
+        if (wasSaved) this.progress.note(`the report is not saved: ${(error as Error).message}`);
+        return false;
+      }
+    });
+    return this.#saved;
+  }
+
+  saveNowAndThen(page: () => Page): void {
+    if (this.#isResting) return;
+    this.#isResting = true;
+    const wake = (): void => {
+      this.#isResting = false;
+    };
+    void this.save(page()).then(() => setTimeout(wake, SAVE_MILLIS).unref());
+  }
+
+  async finish(page: Page): Promise<void> {
+    const isSaved = await this.save(page);
+    this.progress.end();
+    const where = isSaved ? `Report: ${join(this.directory, 'report.html')}` : 'The report could not be saved.';
+    print(describeScreen(page, [describeSentences([...page.summary, page.subtitle]), where], 'The report'));
+  }
+}
+
+const percentIn = (size: string): number | undefined => Number(/^([1-9]\d?)%$/.exec(size)?.[1]) || undefined;
+
+function lineOf({ pass, stage, share, bytesPerSecond, secondsLeft }: BurnInProgress, passes: number): string {
+  const done = share === 0 ? '' : `, ${formatShare(share)}, ${formatSpeed(bytesPerSecond)}`;
+  const left = secondsLeft === null ? '' : `; about ${formatSpan(1000 * Math.ceil(secondsLeft))} left`;
+  return `pass ${pass} of ${passes}: ${stage}${done}${left}`;
+}
+
+const burnIn = defineCommand({
+  parent,
+  name: 'burn-in',
+  summary: 'overwrite a part of a drive many times, verify every record, and show the rate over time',
+  examples: ['--dir /mnt/nvme --size 80%', '--dir /mnt/nvme --size 50GiB --passes 100'],
+  options: {
+    dir: directoryPath({ description: 'Directory on the drive to test. The run uses only a new directory within it.' }),
+    size: text({
+      placeholder: 'size',
+      rule: 'a size like 50GiB, or a share of the free space like 80%',
+      test: (size) => (bytesIn(size) ?? percentIn(size)) !== undefined,
+    })({ description: 'How much to fill: a size like 50GiB, or a share of the free space like 80%.' }),
+    passes: integer({
+      description: 'How many times to write and verify that size.',
+      defaultValue: 10,
+      minimum: 1,
+      maximum: 1000,
+    }),
+    blockSize: integer({ ...BLOCK_SIZE, defaultValue: 128 * 1024 }),
+    queueDepth: integer({ ...QUEUE_DEPTH, defaultValue: 32 }),
+    compressibility: loadOptions.compressibility,
+    outDir: directoryPath({ description: 'Directory for the report; by default `burn-in-NUMBER`.' }),
+  },
+  async run({ dir, size, passes, blockSize, queueDepth, compressibility, outDir }) {
+    if (dir === undefined || size === undefined)
+      throw badOption('--dir and --size are needed, for example: --dir /mnt/nvme --size 80%');
+    const sizeBytes = bytesIn(size) ?? Math.ceil(((await spaceIn(dir)).freeBytes * percentIn(size)!) / 100);
+    const load = { sizeBytes, passes, blockSize, queueDepth, compressibility };
+    await checkBurnIn(dir, load);
+    const reporter = new Reporter(outDir ?? `burn-in-${newSeed()}`);
+    await makeEmpty(reporter.directory);
+    outliveTerminal();
+    const signal = abortOnStopSignal();
+    reporter.progress.note(`results in ${reporter.directory}`);
+    const report = await runBurnIn(resolve(dir), load, {
+      signal,
+      note: reporter.progress.note,
+      onProgress(progress, reportSoFar) {
+        reporter.progress.update(lineOf(progress, passes));
+        reporter.saveNowAndThen(() => burnInPage(reportSoFar()));
+      },
+    });
+    await reporter.finish(burnInPage(report));
+    return EXIT_CODES[report.verdict];
+  },
+});
+
+const hostOptions = {
+  ssh: text(SSH_DESTINATION)({ description: 'The host to test, as you would pass it to `ssh`.' }),
+  dir: text({ placeholder: 'directory', rule: 'an absolute path', test: posix.isAbsolute })({
+    description: 'Directory on that host, on the drive to test. The run uses only a new directory within it.',
+  }),
+  program: text({ placeholder: 'command', rule: 'a command', test: (command) => command.trim() !== '' })({
+    description: 'Shell command that starts scriptorium on that host, if `scriptorium` does not.',
+  }),
+  sshConfig: filePath({ description: 'Configuration file for `ssh`, to use instead of the default one.' }),
+};
+
+/** A power test needs its operator, so it also stops when its terminal closes. It still saves its report. */
+function abortWithOperator(): AbortSignal {
+  const hungUp = new AbortController();
+  outliveTerminal();
+  process.once('SIGHUP', () => hungUp.abort());
+  return AbortSignal.any([abortOnStopSignal(), hungUp.signal]);
+}
+
+const powerPageIn = ({ directory }: Reporter, run: PowerRun): Page =>
+  powerPage(run, sh`scriptorium stress power-check ${directory}`);
+
+/** Waits for the host, verifies the run, prints the verdict, and returns the exit code. */
+async function concludePowerTest(run: PowerRun, reporter: Reporter, signal: AbortSignal): Promise<number> {
+  if (run.found?.records) reporter.progress.note('this run was verified before; its verdict is repeated');
+  else {
+    const test = new PowerTest(run); // with a new connection, because the writer's connection may be dead
+    reporter.progress.note(`verifying ${formatCounted(run.acknowledged, 'record')} as soon as ${run.ssh.host} answers`);
+    await test.verify(signal, (why) => reporter.progress.update(`waiting (Ctrl+C to check later): ${why}`));
+    if (await reporter.save(powerPageIn(reporter, run))) await test.cleanUp();
+  }
+  await reporter.finish(powerPageIn(reporter, run));
+  return EXIT_CODES[judge(run).verdict];
+}
+
+const powerCut = defineCommand({
+  parent,
+  name: 'power-cut',
+  summary: 'write on another host while you cut its power, and check that its drive kept what it acknowledged',
+  examples: ['--ssh vm1 --dir /mnt/nvme'],
+  options: {
+    ...hostOptions,
+    rate: integer({ ...RATE, defaultValue: 1000 }),
+    blockSize: integer({ ...BLOCK_SIZE, defaultValue: 4096 }),
+    seconds: integer({
+      description: 'Give up if the power is still on after this time.',
+      defaultValue: 600,
+      minimum: 1,
+      maximum: 3600,
+      unit: 'seconds',
+    }),
+    outDir: directoryPath({ description: 'Local directory for the report; by default `power-cut-NUMBER`.' }),
+  },
+  async run({ ssh: host, dir, program = 'scriptorium', sshConfig, rate, blockSize, seconds, outDir }) {
+    if (host === undefined || dir === undefined)
+      throw badOption('--ssh and --dir are needed, for example: --ssh vm1 --dir /mnt/nvme');
+    const seed = newSeed();
+    const configuration = sshConfig === undefined ? null : resolve(sshConfig);
+    const run = newPowerRun({ host, configuration, program }, { seed, parent: dir, blockSize, rate, seconds });
+    const reporter = new Reporter(outDir ?? `power-cut-${seed}`);
+    await makeEmpty(reporter.directory);
+    const signal = abortWithOperator();
+    const { progress } = reporter;
+    progress.note(`results in ${reporter.directory}`);
+    let shownSecond = -1;
+    await new PowerTest(run).record(signal, () => {
+      const second = Math.floor(run.writeSeconds);
+      if (second === shownSecond) return;
+      if (shownSecond < 0) progress.note(printable(`writing to ${run.started?.drive.device ?? dir} on ${host}`));
+      if (shownSecond < POWER_CUT_AFTER_SECONDS && second >= POWER_CUT_AFTER_SECONDS)
+        progress.note(`Cut the power of ${host} now, or reset it. Do not shut it down. Then start it again.`);
+      shownSecond = second;
+      progress.update(
+        `${formatCounted(run.acknowledged, 'record')} acknowledged; ${Math.max(0, seconds - second)} s left`,
+      );
+      reporter.saveNowAndThen(() => powerPageIn(reporter, run));
+    });
+    await reporter.save(powerPageIn(reporter, run));
+    return await concludePowerTest(run, reporter, signal);
+  },
+});
+
+const powerCheck = defineCommand({
+  parent,
+  name: 'power-check',
+  summary: 'finish a run of power-cut later; give only the flags that have changed since then',
+  examples: ['power-cut-1234', 'power-cut-1234 --ssh 10.0.0.7'],
+  operands: ['results'],
+  options: {
+    results: directoryPath({ description: 'The directory with the report of `stress power-cut`.' }),
+    ...hostOptions,
+  },
+  async run({ results, ssh: host, dir, program, sshConfig }) {
+    const reporter = new Reporter(results!);
+    const file = join(reporter.directory, 'report.json');
+    const stored = parsePowerRun(
+      await readFile(file, 'utf8').catch((error: Error) =>
+        Promise.reject(badOption(`cannot read ${file}: ${error.message}`)),
+      ),
+    );
+    if (stored === null) throw badOption(`${file} is not a report of this version of \`stress power-cut\``);
+    const ssh = {
+      host: host ?? stored.ssh.host,
+      configuration: sshConfig === undefined ? stored.ssh.configuration : resolve(sshConfig),
+      program: program ?? stored.ssh.program,
+    };
+    const load = { ...stored.load, parent: dir ?? stored.load.parent };
+    // A run whose records were read has its verdict, which must not be attributed to another host or directory.
+    return await concludePowerTest(
+      stored.found?.records ? stored : { ...stored, ssh, load },
+      reporter,
+      abortWithOperator(),
+    );
+  },
+});
+
+export const DRIVE_COMMANDS: readonly Command[] = [burnIn, powerCut, powerCheck];
