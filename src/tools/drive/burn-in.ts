@@ -7,12 +7,13 @@
  */
 import { randomInt } from 'node:crypto';
 import { totalmem } from 'node:os';
+import { releaseFreedMemory } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { VERSION } from '../../base/version.ts';
 import type { DurableLog } from '../../storage/durable-log.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
-import { BUSY, type Limit, limitOf } from '../bench/limit.ts';
+import { BUSY, type Limit, limit, limitOf } from '../bench/limit.ts';
 import { journalReading } from '../bench/subjects/journal.ts';
 import { localHardware } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
@@ -122,7 +123,8 @@ async function limitOfPass(load: BurnInLoad, result: Recorded, utilization: read
   const hasIdleTime = ({ processors, threads }: Utilization): boolean =>
     processors.busy < BUSY && threads.every(({ running, waiting }) => running + waiting < BUSY);
   if (found.kind === 'log') return { ...found, remedy: 'a larger --block-size, or a fast core to itself' };
-  if (found.kind !== 'unknown' || !utilization.some(hasIdleTime)) return found;
+  if (found.kind !== 'unknown') return found;
+  if (!utilization.some(hasIdleTime)) return limit('unknown', 'the processors were too busy to single out the drive');
   const what = `the drive: no processor or thread was saturated at queue depth ${load.queueDepth}`;
   return load.blockSize * load.queueDepth < MEBIBYTE
     ? { kind: 'disk-latency', what, remedy: 'a larger --block-size or --queue-depth' }
@@ -208,12 +210,12 @@ class BurnIn {
       },
       onEnd: () => takePoint(),
     });
-    const limit = await limitOfPass(this.#load, result, utilizationBetween([before], [journalReading(log)]));
+    const found = await limitOfPass(this.#load, result, utilizationBetween([before], [journalReading(log)]));
     await this.#noise.sample();
     await log.close(); // waits for the writes that are still in flight, so that they are verified too
     const records = log.lastIndex - this.#lastIndex;
     const { seconds: writeSeconds, latencyMicros } = result;
-    const pass = { records, writeSeconds, latencyMicros, limit, verified: 0, verifySeconds: 0 };
+    const pass = { records, writeSeconds, latencyMicros, limit: found, verified: 0, verifySeconds: 0 };
     this.#lastIndex = log.lastIndex;
     this.#passes.push(pass);
     return pass;
@@ -244,6 +246,8 @@ class BurnIn {
     const startMillis = performance.now();
     const updateSeconds = (): number => (pass.verifySeconds = (performance.now() - startMillis) / 1000);
     const timer = setInterval(() => {
+      // Each read has an aligned buffer of its own, and glibc would keep more and more of that memory after its use.
+      void releaseFreedMemory();
       const seconds = updateSeconds();
       const { verified, records } = pass;
       this.#progress('verifying', verified / records, seconds, (verified * this.#load.blockSize) / seconds);
@@ -258,6 +262,7 @@ class BurnIn {
     } finally {
       clearInterval(timer);
       updateSeconds();
+      await releaseFreedMemory();
     }
   }
 
