@@ -154,7 +154,7 @@ class Load<Answer> {
     const { seconds, onProgress } = this.#options;
     await this.#warmUp();
     const start = performance.now();
-    this.#recorder = new Recorder(start);
+    this.#recorder = new Recorder(start, Number.isFinite(seconds));
     this.#options.onStart?.(this.#recorder);
     this.#dueMillis = Math.max(this.#dueMillis, start); // discard any backlog of the warm-up
     for (let second = 0; second < seconds; ) {

@@ -56,6 +56,7 @@ export class Recorder {
   readonly #perSecond: Second[] = [];
   #windows: readonly LatencyHistogram[] = [];
   readonly #startMillis: number;
+  readonly #encodesSeconds: boolean;
   #lastMillis: number;
   #longestGapMillis = 0;
   #acknowledged = 0;
@@ -66,8 +67,12 @@ export class Recorder {
   /** When the measured time ended. Later acknowledgements do not count as throughput. */
   #endMillis = Number.POSITIVE_INFINITY;
 
-  /** `startMillis` and all other times passed to a Recorder are milliseconds of `performance.now()`. */
-  constructor(startMillis: number) {
+  /**
+   * `startMillis` and all other times passed to a Recorder are milliseconds of `performance.now()`. If `encodesSeconds` is
+   * false, the `histogram` of each second is empty, which saves most of a long recording's memory.
+   */
+  constructor(startMillis: number, encodesSeconds = true) {
+    this.#encodesSeconds = encodesSeconds;
     this.#startMillis = startMillis;
     this.#lastMillis = startMillis;
     this.#nextSecondMillis = startMillis + 1000;
@@ -137,7 +142,9 @@ export class Recorder {
         p50Micros: this.#thisSecond.percentile(50),
         p99Micros: this.#thisSecond.percentile(99),
         maxMicros: this.#thisSecond.percentile(100),
-        histogram: (this.#perSecond.length < EXACT_SECONDS ? this.#thisSecond : this.#thisSecond.coarse()).encoded(),
+        histogram: this.#encodesSeconds
+          ? (this.#perSecond.length < EXACT_SECONDS ? this.#thisSecond : this.#thisSecond.coarse()).encoded()
+          : '',
       });
       this.#acknowledgedBefore = this.#acknowledged;
       this.#failedBefore = this.failed;

@@ -59,6 +59,8 @@ export function explain({ name, longestGapMillis, gapEndSeconds, endSeconds, obs
       cause: 'The fault itself',
       evidence: `writes resumed ${formatSeconds(gapEndSeconds - endSeconds)} after its end; ${election}`,
     };
+  if (name !== 'outage' && gapEndSeconds < endSeconds)
+    return { cause: 'A stall during the fault', evidence: `it ended before the fault did; ${election}` };
   return { cause: 'A stall of unknown cause', evidence: election };
 }
 

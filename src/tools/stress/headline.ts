@@ -16,7 +16,7 @@ export function conditionsOf({ faults, unfinishedFault }: StressResult): string 
   return `with ${formatCounted(count, faults[0]?.name === 'outage' ? 'outage' : 'fault')}`;
 }
 
-function doubtsOf({ doubts = [], noise, missedFaults, verdict, isFinished }: StressResult): string[] {
+function doubtsOf({ doubts, noise, missedFaults, verdict, isFinished }: StressResult): string[] {
   const remedy = verdict === 'valid' ? ' Without --seconds, each fault comes once.' : '';
   const missed = `${formatCounted(missedFaults.length, 'fault')} did not come${isFinished ? '' : ' yet'}`;
   const isOpen = missedFaults.length > 0 && verdict !== 'invalid';
@@ -58,7 +58,7 @@ function recoveryTiles({ faults }: StressResult, label: string, field: 'rateBack
 }
 
 function limitOf({ faults, unfinishedFault, isFinished }: StressResult): Pick<Headline, 'limit'> {
-  const tile = { label: 'The limit', isWide: true };
+  const tile = { label: 'Limit', isWide: true };
   if (isFinished && unfinishedFault !== null)
     return { limit: { ...tile, value: 'No recovery was seen', note: `the run ended during ${unfinishedFault}` } };
   const [worst] = worstFirst(faults);

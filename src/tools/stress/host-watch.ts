@@ -45,6 +45,8 @@ const isWhole = ({ damaged, objects, dataBlobs }: ScribeStatus): boolean =>
   damaged.length + objects.damaged.length + objects.missing.length + dataBlobs.damaged + dataBlobs.missing === 0;
 
 export class HostWatch {
+  /** The scribes' reasons why their disks may lose writes in a power cut. */
+  readonly diskWarnings = new Set<string>();
   readonly #target: Target;
   readonly #peers: Peers;
   readonly #naming: ReturnType<typeof hostNaming>;
@@ -89,9 +91,10 @@ export class HostWatch {
     await this.poll(0);
     this.#previous = this.#latest;
     const drives = new Map<string, number>();
-    for (const { address, host, disk } of this.#latest!.cluster.scribes.filter(answered)) {
+    for (const { address, host, disk, durabilityWarning } of this.#latest!.cluster.scribes.filter(answered)) {
       const where = `${this.#naming.hostAt(address)} (${formatCounted(host.cores, 'core')})`;
       const drive = `${where}, ${disk.fileSystem} on ${disk.device ?? 'an unnamed drive'}`;
+      if (durabilityWarning) this.diskWarnings.add(`On ${this.#naming.hostAt(address)}: ${durabilityWarning}`);
       drives.set(drive, (drives.get(drive) ?? 0) + 1);
     }
     this.#drives = [...drives].map(([drive, count]) => (count > 1 ? `${drive}, shared by ${count} scribes` : drive));

@@ -157,13 +157,11 @@ const STORED_NAMES: Readonly<Record<string, string>> = {
 /** Returns the JSON that is stored in `timeline.json` and in the page. There, the statistics are called `figures`. */
 function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
   const entries = Object.entries(stats).map(([name, count]) => [STORED_NAMES[name] ?? name, count]);
-  // The histograms of the seconds would be most of a long run's report, which is written again and again.
-  const perSecond = rest.recorded.perSecond.map(({ histogram: _, ...second }) => second);
   return {
     schema: STRESS_SCHEMA,
     seed,
     ...rest,
-    recorded: { ...rest.recorded, perSecond },
+
     figures: Object.fromEntries(entries),
   };
 }

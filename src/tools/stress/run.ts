@@ -49,7 +49,7 @@ export interface StressOptions {
   /** Opens the record load, which serves all shards. It is opened first, because it may measure the idle cluster. */
   readonly load?: (context: Pick<WorkloadContext, 'target' | 'fail'> & Pick<Timeline, 'observe'>) => Promise<Workload>;
   readonly onFault?: (fault: FaultRecord) => void;
-  /** Called before the load with each reason to distrust the run's figures. */
+  /** Called before the load with each reason to distrust the run's figures, and if the cleanup fails. */
   readonly onDoubt?: (doubt: string) => void;
   /** Called once a second, and when a fault begins, with one line that says where the run stands. */
   readonly onProgress?: (text: string) => void;
@@ -83,8 +83,8 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   readonly gaps: Timeline['gaps'];
   /** False in a result that was saved while the run went on. Such a result is never `valid`. */
   readonly isFinished: boolean;
-  /** See `Target.doubts`. */
-  readonly doubts?: readonly string[];
+  /** The warnings of the target and its disks, and the ways in which the workloads were weaker than planned. */
+  readonly doubts: readonly string[];
   /** The faults that were asked for, but never began. */
   readonly missedFaults: readonly FaultName[];
   /** The fault from which the cluster had not recovered yet. It is not among `faults`. */
@@ -126,6 +126,15 @@ class Stress {
   }
 
   async run(): Promise<StressResult> {
+    try {
+      await this.#test();
+    } finally {
+      await this.#target.end().catch((error) => this.#failCleanup(error));
+    }
+    return this.#result(true);
+  }
+
+  async #test(): Promise<void> {
     const { signal, onDoubt, load } = this.#options;
     const timers: NodeJS.Timeout[] = [];
     try {
@@ -158,11 +167,19 @@ class Stress {
       signal?.removeEventListener('abort', this.#save);
       this.#hosts.close();
       await this.#saved;
-      await this.#each((it) => it.close(this.#verdict === 'valid'));
+      await this.#each((it) => it.close(this.#verdict === 'valid').catch((error) => this.#failCleanup(error)));
     }
     this.#step = "the removal of the run's data";
     if (this.#verdict === 'valid') await this.#unlessItFails(async () => this.#target.cleanUp?.());
-    return this.#result(true);
+    if (this.#target.faults && this.#faults.length === 0)
+      this.#fail('unknown', 'no fault fitted into --seconds; give more time, or leave the option out');
+  }
+
+  /** A failed cleanup must not cost the report, nor hide a broken guarantee. */
+  #failCleanup({ message }: Error): void {
+    const failure = `the run could not clean up: ${message}`;
+    this.#options.onDoubt?.(failure);
+    this.#fail('unknown', `all checks passed, but ${failure}`);
   }
 
   #result(isFinished: boolean): StressResult {
@@ -174,11 +191,15 @@ class Stress {
         ? `this report was written during ${this.#step}; nothing wrong was found until then`
         : this.#report,
       isFinished,
+      doubts: [
+        ...(this.#target.doubts ?? []),
+        ...this.#hosts.diskWarnings,
+        ...this.#workloads.flatMap((it) => it.doubts?.() ?? []),
+      ],
       calls,
       stats: { ...sumOfStats(this.#workloads.map((it) => it.stats())), ...this.#target.stats?.(), ...this.#restored },
       phases: this.#phases,
       faults: this.#faults,
-      doubts: this.#target.doubts ?? [],
       missedFaults: this.#schedule.missed,
       unfinishedFault: this.#schedule.current,
       gaps,
@@ -412,10 +433,5 @@ class Stress {
 }
 
 /** Runs a stress test, and always closes `target`. Failures of the cluster are reported in the result, not thrown. */
-export async function runStress(target: Target, options: StressOptions): Promise<StressResult> {
-  try {
-    return await new Stress(options, target).run();
-  } finally {
-    await target.end();
-  }
-}
+export const runStress = (target: Target, options: StressOptions): Promise<StressResult> =>
+  new Stress(options, target).run();

@@ -21,7 +21,7 @@ const LONGER_SECONDS: { readonly [name in FaultName]?: number } = {
   'sick-scribe': 12,
   'snapshot-rot': 10,
   'stale-list': 15,
-  copy: 15,
+  copy: 30,
   deploy: 10,
   members: 8,
   restart: 8,
@@ -31,6 +31,8 @@ const LONGER_SECONDS: { readonly [name in FaultName]?: number } = {
 };
 /** A fault may begin if it is expected to end at most this long after the time limit. */
 const OVERTIME_SECONDS = 5;
+/** A long fault varies most with the host and the size of the log. Until it has come once, it must fit this many times. */
+const UNTRIED_MARGIN = 3;
 /** The duration of a run that has neither faults nor a time limit. */
 const WATCH_SECONDS = 60;
 
@@ -72,7 +74,12 @@ export class Schedule {
 
   /** Chooses the next fault. Returns null if no fault fits into the time that is left. */
   begin(nowSeconds: number): FaultName | null {
-    const fits = (name: FaultName): boolean => nowSeconds + this.#expected(name) <= this.seconds + OVERTIME_SECONDS;
+    const fitsWith = (margin: number) => (name: FaultName) => {
+      const isUntried = name in this.#typical && !this.#tookSeconds.has(name);
+      return nowSeconds + (isUntried ? margin : 1) * this.#expected(name) <= this.seconds + OVERTIME_SECONDS;
+    };
+    // Do without the margin if the run would otherwise have no fault at all.
+    const fits = fitsWith(this.#begun.size > 0 || this.#names.some(fitsWith(UNTRIED_MARGIN)) ? UNTRIED_MARGIN : 1);
     if (!this.#names.some(fits)) return null;
     if (!this.#left.some(fits)) {
       this.#left = [...this.#names];

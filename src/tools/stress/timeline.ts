@@ -102,7 +102,7 @@ export class Timeline {
   /** The shards in which a call has failed with HALTED, and no write has been acknowledged since. */
   readonly haltedShards = new Set<number>();
   readonly #startMillis = performance.now();
-  readonly #recorder = new Recorder(this.#startMillis);
+  readonly #recorder = new Recorder(this.#startMillis, false);
   /** When each shard last acknowledged a write. */
   readonly #lastWriteMillis = new Map<number, number>();
   #lastCallMillis: number | undefined;

@@ -41,6 +41,8 @@ export interface Workload {
    */
   readAgain(servers: Servers): Promise<void>;
   stats(): Stats;
+  /** Returns the ways in which the workload was weaker than planned, as sentences. */
+  doubts?(): string[];
   /** Closes the clients, and never rejects. If `isValid`, the workload may also delete the data that it wrote. */
   close(isValid: boolean): Promise<void>;
 }

@@ -35,6 +35,11 @@ test('with a time limit, only faults that fit begin, and the others are named', 
   assert.deepEqual(schedule.missed, ['lossy-deploy']);
 });
 
+test('a long fault that has not come yet needs a margin, unless the run would have no fault', () => {
+  assert.doesNotMatch(follow(new Schedule(1, ['copy', 'kill'], 60), 4).join(), /copy/);
+  assert.equal(new Schedule(1, ['copy'], 60).begin(0), 'copy');
+});
+
 test('after a slow fault, the other faults are expected to be slow too', () => {
   assert.equal(follow(new Schedule(1, ['kill', 'pause'], 60), 40).length, 1);
 });
@@ -72,7 +77,7 @@ test('the cause of a gap and the advice follow from what was observed, and not f
     [2, { workerStarts: [11, 11], logBytes: 2 ** 30 }, 'The restart of all workers', 'a smaller --snapshot-log-mib'],
     [2, { scribeStarts: [11, 11, null] }, 'No quorum'],
     [3.1, {}, 'The fault itself'],
-    [1, { leaders: [{ seconds: 14, text: 'w2 leads' }] }, 'A stall of unknown cause'],
+    [1, { leaders: [{ seconds: 14, text: 'w2 leads' }] }, 'A stall during the fault'],
   ];
   for (const [gapSeconds, observed, cause, remedy] of cases) {
     const found = explain(pauseWith(gapSeconds, observed));
@@ -87,6 +92,7 @@ test('a busy host and faults that did not come stand above the verdict, which is
     isFinished: true,
     noise: [{ host: 'vm1', seconds: 9, others: 0.8, stolen: 0 }],
     faults: [pauseWith(3.1, {})],
+    doubts: [],
     missedFaults: ['copy'],
     unfinishedFault: null,
     recordBytes: null,

@@ -398,7 +398,15 @@ export const stress = defineCommand({
       },
       save: (soFar) => save(soFar).catch(({ message }) => progress.note(`the report was not updated: ${message}`)),
     }).finally(progress.end);
-    await save(result).finally(() => print(`\n${describeResult(result, directory)}\n${result.verdict}`));
+    try {
+      await save(result);
+    } catch (error) {
+      // The exit code of a broken guarantee matters more than that of a full disk.
+      if (result.verdict !== 'invalid') throw error;
+      note(`the report was not updated: ${(error as Error).message}`);
+    } finally {
+      print(`\n${describeResult(result, directory)}\n${result.verdict}`);
+    }
     return EXIT_CODES[result.verdict];
   },
 });
