@@ -43,10 +43,10 @@ describe('tune', () => {
   test('tune reports the best load so far when it receives SIGINT', async () => {
     const file = join(folder, 'tune.json');
     const { code, stdout } = await interrupted(
-      /best so far/,
+      /best|other settings/,
       ...common,
       '--seconds',
-      '60',
+      '30',
       '--journal',
       '--details',
       '--out',

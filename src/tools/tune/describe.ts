@@ -138,7 +138,7 @@ export function headlineOf(report: TuneReport): Headline {
       value: formatMicros(latencyMicros[percentileOf(goal)]),
       note: `${formatCounted(latencyMicros.count, 'sample')}, ${other} ${formatMicros(latencyMicros[other])}`,
     },
-    { ...phraseTile('Settings', text), ...(!isSure && { health: 'warning' }) },
+    { ...phraseTile('Settings', text.replace(/\.$/, '')), ...(!isSure && { health: 'warning' }) },
   ];
   return { warnings: doubtsOf(report), tiles, ...(limit !== null && { limit: limitTile(limit) }) };
 }

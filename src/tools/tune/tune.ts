@@ -327,7 +327,7 @@ export class Tuning {
       applied,
       noise: this.#noise.found,
       rounds: [...again, ...sweep].find(({ point }) => point === chosen)!.throughputs,
-      isComplete: this.#isComplete,
+      isComplete: this.#isComplete && !this.#signal.aborted,
       environment,
     };
   }
