@@ -34,7 +34,7 @@ describe('tune', () => {
     assert.equal(report.schema, 4);
     assert.deepEqual([report.defaults.maxBatchesInFlight, report.defaults.maxBlockBytes], [32, 1_048_576]);
     assert.ok(report.points.some((point: object) => isDeepStrictEqual(point, report.choice.point)));
-    assert.equal(/^(The l|L)imit /m.test(stdout), report.limit !== null);
+    assert.equal(/^Limit /m.test(stdout), report.limit !== null);
     assert.ok(report.settings.length > 0);
     assert.match(readFileSync(files[0]!, 'utf8'), /<li>Queue depth [\d,]+: .*<li>[\d,]+ commands? per call: /s);
     assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
@@ -53,7 +53,7 @@ describe('tune', () => {
       file,
     );
     assert.equal(code, 1);
-    assert.match(stdout, /The measurement ended before everything was tried\./m);
+    assert.match(stdout, /The measurement ended before everything was tried/m);
     assert.match(stdout, /^Best load .* entr(?:y|ies) per call/m);
     assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
   });

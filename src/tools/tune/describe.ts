@@ -99,7 +99,7 @@ function doubtsOf({ noise, rounds, isComplete, choice, goal, absences }: TuneRep
   return [
     ...doubtsAbout(noise),
     ...absences,
-    ...(isComplete ? [] : ['The measurement ended before everything was tried. Give more --seconds.']),
+    ...(isComplete ? [] : ['The measurement ended before everything was tried, so a longer run may choose otherwise.']),
     ...doubtsAboutRounds(rounds),
     ...doubtsAboutSamples(choice.point.latencyMicros, percentileOf(goal)),
   ];
@@ -108,9 +108,10 @@ function doubtsOf({ noise, rounds, isComplete, choice, goal, absences }: TuneRep
 function verdictTile(report: TuneReport): Tile {
   const { goal, choice } = report;
   const label = 'Verdict';
+  if (report.thrown !== null) return { label, value: '✗ Machine errors', note: report.thrown, health: 'bad' };
   if (!choice.isKept) return { label, value: '✗ Target missed', note: `no load meets ${goal?.text}`, health: 'bad' };
   const note = goal === null ? 'at any latency, since no --target was given' : `the best load meets ${goal.text}`;
-  if (doubtsOf(report).length > 0) return { label, value: '! In doubt', note, health: 'warning' };
+  if (doubtsOf(report).length > 0) return { label, value: '! Figures in doubt', note, health: 'warning' };
   return { label, value: goal === null ? '✓ Best found' : '✓ Target met', note, health: 'good' };
 }
 
@@ -130,7 +131,7 @@ export function headlineOf(report: TuneReport): Headline {
     },
     {
       label: 'Throughput',
-      value: `${formatCount(throughput)}/s`,
+      value: `${formatCount(throughput)} IOPS`,
       note: `${unitOf(report)} of ${formatSize(report.blockSize)}, ${formatSpeed(throughput * report.blockSize)}${lacksMachine(report) ? ', no state machine' : ''}${when}`,
     },
     {
@@ -140,7 +141,7 @@ export function headlineOf(report: TuneReport): Headline {
     },
     { ...phraseTile('Settings', text.replace(/\.$/, '')), ...(!isSure && { health: 'warning' }) },
   ];
-  return { warnings: doubtsOf(report), tiles, ...(limit !== null && { limit: limitTile(limit) }) };
+  return { warnings: doubtsOf(report), tiles, ...(limit !== null && { limit: limitTile(limit, 'Limit') }) };
 }
 
 /** Says in which ways a real load may differ from the measured load. */

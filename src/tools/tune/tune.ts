@@ -27,6 +27,7 @@ import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';
+import { describeErrors, type MachineErrors } from '../machine/errors.ts';
 import { type Goal, keeps } from './goal.ts';
 import {
   chooseLoad,
@@ -54,6 +55,8 @@ export interface Tunable extends Subject {
   readonly isRunning: boolean;
   /** The settings in force before the tuning. `maxBatchBytes` is absent if the leader adapts it to the load. */
   readonly defaults: Settings;
+  /** What the user's state machine has thrown so far. */
+  readonly errors?: MachineErrors;
   /** Applies this setting for the next window, and resets all other options to their defaults. */
   use(setting: Setting | null): Promise<void>;
 }
@@ -67,6 +70,8 @@ export interface TuneOptions {
   readonly keep?: ((setting: Setting) => Promise<void>) | undefined;
   readonly goal: Goal;
   readonly blockSize: number;
+  /** The percentage of each value that a compressor can remove. Default: 0. */
+  readonly compressibility?: number;
   /** The approximate duration of the whole tuning. */
   readonly seconds: number;
   /** Aborting ends the measurement and keeps the results so far. If there are none, `run` rejects with ABORTED. */
@@ -145,6 +150,8 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning' | 'de
   /** The bottleneck of the chosen load. Null if it is unknown. */
   readonly limit: Limit | null;
   readonly hardware: Hardware;
+  /** Describes the errors that the user's state machine threw. Null if it threw none. */
+  readonly thrown: string | null;
   /** A warning for each server that failed or stopped leading during the tuning. */
   readonly absences: readonly string[];
   /** What other programs and hypervisors took from each host during the tuning. */
@@ -305,7 +312,8 @@ export class Tuning {
     this.#fitWindowTo(tried.latencyMicros.p50);
     const limit = await this.#limitOf(choice.point, hardware);
     const { settings, abRun } = await this.#compareSettings(tried);
-    const applied = abRun?.verdict.kind === 'behind' ? await this.apply(tried, abRun.setting) : null;
+    const thrown = (subject.errors && describeErrors(subject.errors)) || null;
+    const applied = abRun?.verdict.kind === 'behind' && thrown === null ? await this.apply(tried, abRun.setting) : null;
     const isBetter = ['behind', 'kept'].includes(applied?.kind ?? abRun?.verdict.kind ?? '');
     const chosen = isBetter ? tried : choice.point;
     const last = await this.#noise.sample();
@@ -321,6 +329,7 @@ export class Tuning {
       choice: { ...choice, point: chosen },
       limit,
       hardware,
+      thrown,
       absences: absencesIn(hardware, used),
       settings,
       abRun,
@@ -361,8 +370,8 @@ export class Tuning {
 
   /** Each measurement gets a new target, because a reused target would write the same values again. */
   #targetOf({ batch }: Load): Target<unknown> {
-    const { subject, blockSize } = this.#options;
-    return subject.target({ batch, blockSize, compressibility: 0 });
+    const { subject, blockSize, compressibility = 0 } = this.#options;
+    return subject.target({ batch, blockSize, compressibility });
   }
 
   /** Runs the load once more to find its bottleneck. Resolves to null if the bottleneck is unknown. */

@@ -211,7 +211,12 @@ test('a doubt comes before the verdict, which is then not green', () => {
     'only 80 samples': reportFor('p99<3ms', [few]),
   }))
     for (const text of [describeTuning(report), pageOfTuning(report)])
-      assert.match(text, new RegExp(`${doubt}.*! In doubt`, 's'));
+      assert.match(text, new RegExp(`${doubt}.*! Figures in doubt`, 's'));
+});
+
+test('a command that throws makes the verdict red', async () => {
+  const errors = { commands: 3, timers: 0, example: 'the command sell: TypeError' };
+  assert.match(describeTuning(await tuneFailing([], {}, { errors })), /✗ Machine errors.*TypeError/s);
 });
 
 test('no load is called the best if all miss the target', () => {

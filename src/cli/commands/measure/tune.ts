@@ -47,7 +47,7 @@ import { allowBuffered, clusterOptions, isClusterGiven, transport } from '../../
 import { note, print } from '../../output.ts';
 import { basePort, checkSpace, checkWritable, defaultDiskDirectory } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
-import { BLOCK_SIZE } from './load-options.ts';
+import { BLOCK_SIZE, loadOptions } from './load-options.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 import { checkStorable, failWith, removeStored, store } from './tune-fleet.ts';
 
@@ -93,6 +93,7 @@ const options = {
   journal: toggle({ description: 'Tune a program that embeds DurableLog, instead of a cluster.' }),
   target,
   blockSize: integer({ ...BLOCK_SIZE, defaultValue: 256, maximum: 64 * 1024 }),
+  compressibility: loadOptions.compressibility,
   basePort,
   transport,
   allowBuffered,
@@ -239,6 +240,7 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
       keep,
       goal,
       blockSize,
+      compressibility: settings.compressibility,
       seconds,
       signal,
       onProgress,
@@ -303,6 +305,7 @@ export const tune = defineCommand({
       if (html !== undefined) await making(html, writeFile(html, pageOfTuning(report)));
     }
     if (failure !== null) throw new ScriptoriumError(failure.code, failure.message);
-    return signal.aborted ? EXIT.failed : EXIT.done;
+    if (signal.aborted) return EXIT.failed;
+    return report.thrown === null && report.choice.isKept ? EXIT.done : EXIT.foundWrong;
   },
 });
