@@ -74,9 +74,14 @@ export function newSocket(): string {
   return sockets.at(-1)!;
 }
 
-function runSsh(args: readonly string[], firstLine: string, options: SessionOptions): Promise<Finished> {
+function runSsh(
+  args: readonly string[],
+  firstLine: string,
+  options: SessionOptions,
+  detached = false,
+): Promise<Finished> {
   const { input, holdsInput = false, signal, timeoutMillis, onLine } = options;
-  const child = spawn('ssh', args);
+  const child = spawn('ssh', args, { detached });
   if (options.forwards !== undefined) for (const handle of [child, ...child.stdio]) (handle as Socket).unref();
   const printed = { stdout: '', stderr: '' };
   for (const stream of ['stdout', 'stderr'] as const) {
@@ -121,6 +126,7 @@ export class Ssh {
   readonly #configuration: readonly string[];
   #defaults: Promise<readonly string[]> | null = null;
   #usersSocket: string | undefined;
+  #hasLoggedIn = false;
 
   /** If `configurationFile` is not null, `ssh` reads it instead of the user's configuration. */
   constructor(name: string, configurationFile: string | null) {
@@ -133,7 +139,12 @@ export class Ssh {
     const forwards = (options.forwards ?? []).flatMap((forward) => ['-L', forward]);
     const args = [...this.#configuration, ...(await this.#defaults), ...forwards, '-T', '--', this.#name, READ_SCRIPT];
     if (this.#usersSocket && forwards.length > 0) sharedForwards.set(this.#usersSocket, forwards);
-    return await runSsh(args, asLine(script), options);
+    // A terminal signals its whole process group. If this process outlives its terminal, its scripts must too. A login may
+    // need the terminal for a prompt, so a session is detached only if the previous session has reached the host.
+    const detached = this.#hasLoggedIn && process.listenerCount('SIGHUP') > 0;
+    const finished = await runSsh(args, asLine(script), options, detached);
+    this.#hasLoggedIn = finished.code !== SSH_FAILED;
+    return finished;
   }
 
   /** Returns options for connection sharing and timeouts, each only if the user's configuration leaves it unset. */

@@ -174,6 +174,8 @@ async function fiveCommands(hosts: Hosts, stressOptions: string): Promise<string
 // The controller is killed during `tune`, and during a partition by `stress`. The hosts must undo both by themselves.
 
 const RECOVERY_SECONDS = 60;
+/** The workers serve the machine for the records until a lease of two minutes ends. */
+const LEASE_SECONDS = 120;
 /** Each poll starts several processes, so frequent polls would take the processors from the servers. */
 const POLL_MILLIS = 1000;
 
@@ -203,22 +205,26 @@ async function killedController(hosts: Hosts): Promise<void> {
   const before = await poll();
   assert.ok(before.isHealthy && before.inForce.length === 2 * hosts.all.length, 'status shows all settings');
 
-  async function killDuring(command: string, isUnderWay: () => Promise<boolean>): Promise<void> {
+  async function killDuring(
+    command: string,
+    isUnderWay: () => Promise<boolean>,
+    seconds = RECOVERY_SECONDS,
+  ): Promise<void> {
     const running = operator.start(command);
     while (!(await isUnderWay())) assert.ok(!running.isOver, `\`${command}\` ended before it could be killed`);
     await running.kill();
     const killedAt = performance.now();
     let now = await poll();
-    for (; !isDeepStrictEqual(now, before) && secondsSince(killedAt) < RECOVERY_SECONDS; now = await poll())
+    for (; !isDeepStrictEqual(now, before) && secondsSince(killedAt) < seconds; now = await poll())
       await pause(POLL_MILLIS);
     assert.deepEqual(now, before);
-    console.log(`  killed; all was as before after ${secondsSince(killedAt)} s; the bar is ${RECOVERY_SECONDS} s`);
+    console.log(`  killed; all was as before after ${secondsSince(killedAt)} s; the bar is ${seconds} s`);
   }
 
   await killDuring(`tune ${CLUSTER} --apply --seconds 30`, async () => (await settingsOf(operator)).overrides > 0);
-  await killDuring(`stress ${CLUSTER} --faults partition`, async () =>
-    (await activityOn(hosts)).some((line) => line.includes(' drop')),
-  );
+  const isCut = async () => (await activityOn(hosts)).some((line) => line.includes(' drop'));
+  await killDuring(`stress ${CLUSTER} --faults partition --seconds 600 --workloads store`, isCut);
+  await killDuring(`stress ${CLUSTER} --faults partition --seconds 600`, isCut, LEASE_SECONDS + RECOVERY_SECONDS);
 }
 
 // A mutant of the package whose scribes acknowledge before their fsync. `stress` must detect the lost writes.

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
 import { until } from '../../../src/tools/cluster/until.ts';
-import type { StressResult } from '../../../src/tools/stress/run.ts';
 import type { Hosts } from './hosts.ts';
 import { CLUSTER, Operator } from './operator.ts';
 
@@ -18,9 +17,9 @@ export async function records(hosts: Hosts): Promise<void> {
   await operator.run(`stress ${CLUSTER} --out-dir stress ${STRESS_FLAGS}`.trim()).finally(() => {
     if (KEEP_PAGES) cpSync(operator.path('stress'), KEEP_PAGES, { recursive: true });
   });
-  const { stats } = JSON.parse(operator.read('stress/timeline.json')) as StressResult;
-  const acknowledged = stats['records: acknowledged']!;
-  assert.ok(acknowledged > 0 && stats['records: verified on every scribe']! >= acknowledged);
+  const { figures } = JSON.parse(operator.read('stress/timeline.json'));
+  const acknowledged = figures['records: acknowledged'];
+  assert.ok(acknowledged > 0 && figures['records: verified on every scribe'] >= acknowledged);
   await operator.run(`status ${CLUSTER}`);
   assert.match(await operator.run(`machines list ${CLUSTER}`), /no named machines/);
   assert.deepEqual(await onHosts(SET_UP), before);

@@ -62,7 +62,7 @@ test('a change under a lease is undone once, when its lease is not renewed', asy
   const host = scratchHost();
   const log = join(host.root, 'log');
   const change = { host, apply: `echo applied >>${log}`, undo: `echo undone >>${log}` };
-  const undo = await applyUnderLease('workers', [change], { seconds: 1, renewalMillis: 3_600_000 });
+  const undo = await applyUnderLease('workers', [change], () => {}, { seconds: 1, renewalMillis: 3_600_000 });
   await until('the undo', () => readdirSync(join(host.root, 'undo')).length === 0 || undefined);
   await undo();
   assert.equal(readFileSync(log, 'utf8'), 'applied\nundone\n');

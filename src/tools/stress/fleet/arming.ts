@@ -18,7 +18,9 @@ import { quote } from '../../fleet/shell.ts';
 
 /** The watchdog undoes a fault after this time. No fault is meant to last more than 4 s. */
 const DEADLINE_SECONDS = 20;
-const LEASE = { seconds: 30, renewalMillis: 5000 };
+const LEASE = { seconds: 120, renewalMillis: 5000 };
+/** A lease that was renewed this recently belongs to a run that is still alive. */
+const FRESH_SECONDS = 30;
 
 /** A shell line that adds the folders of the network and disk tools to PATH. Not every user's PATH includes them. */
 export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
@@ -124,6 +126,7 @@ export async function withFaultsInjected<T>(
 
 /** A reboot kills the watchdog, so a renewal also starts a watchdog, unless that of an earlier renewal holds the lock. */
 const renewal = (path: string, seconds: number): string => `cd /; undo=${quote(path)}
+[ -e "$undo" ] || { echo expired; exit; }
 touch -c "$undo"
 ${detached(watchdog(seconds), `flock -n -o "\${undo%/*}" `)}`;
 
@@ -134,14 +137,19 @@ ${detached(watchdog(seconds), `flock -n -o "\${undo%/*}" `)}`;
 export async function applyUnderLease(
   name: string,
   changes: readonly FaultInjection[],
+  onExpired: (host: Host) => void,
   { seconds, renewalMillis } = LEASE,
 ): Promise<() => Promise<void>> {
   const file = `stress-${name}-${randomHex(4)}.sh`;
   const pathOn = ({ root }: Host): string => `${root}/undo/${file}`;
   const ended = new AbortController();
+  let isApplied = false;
   const renewing = changes.map(async ({ host }) => {
-    while (await pause(renewalMillis, true, { signal: ended.signal, ref: false }).catch(() => false))
-      await host.run(renewal(pathOn(host), seconds), { timeoutMillis: 2 * renewalMillis });
+    while (await pause(renewalMillis, true, { signal: ended.signal, ref: false }).catch(() => false)) {
+      const hasScript = isApplied;
+      const { stdout } = await host.run(renewal(pathOn(host), seconds), { timeoutMillis: 2 * renewalMillis });
+      if (hasScript && stdout.endsWith('expired\n')) return onExpired(host);
+    }
   });
   const undo = async (): Promise<void> => {
     ended.abort();
@@ -149,10 +157,21 @@ export async function applyUnderLease(
     await allEnded(changes.map(({ host }) => runOn(host, `restore the ${name}`, undoAll(quote(pathOn(host))))));
   };
   try {
-    await allEnded(changes.map((it) => runOn(it.host, `change the ${name}`, armAndApply(pathOn(it.host), it, seconds))));
+    await allEnded(
+      changes.map((it) => runOn(it.host, `change the ${name}`, armAndApply(pathOn(it.host), it, seconds))),
+    );
+    isApplied = true;
     return undo;
   } catch (error) {
     await undo().catch(() => {}); // the watchdogs try again
     throw error;
   }
+}
+
+/** Returns whether some process is still renewing the lease of the change `name` on this host. */
+export async function hasFreshLease(host: Host, name: string): Promise<boolean> {
+  const script = `for script in ${quote(host.root)}/undo/stress-${name}-*.sh; do
+  [ ! -e "$script" ] || [ $(($(date +%s) - $(stat -c %Y "$script"))) -gt ${FRESH_SECONDS} ] || echo fresh
+done`;
+  return (await runOn(host, 'look for another run', script)).endsWith('fresh\n');
 }

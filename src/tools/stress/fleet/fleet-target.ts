@@ -18,11 +18,11 @@ import { FAULT_NAMES, type FaultName } from '../faults.ts';
 import { Random } from '../random.ts';
 import type { RecordOptions } from '../records/plan.ts';
 import type { Target } from '../target.ts';
-import { runOn, undoLeftovers } from './arming.ts';
+import { hasFreshLease, runOn, undoLeftovers } from './arming.ts';
 import { FLEET_FAULTS, RECOVERY_MILLIS } from './faults.ts';
 import { type Inventory, obstacleOf, takeInventory, tool } from './inventory.ts';
 import { doubtsAboutPath, measurePath } from './load-path.ts';
-import { startRecordMachine, whyNoRecords } from './record-machine.ts';
+import { CHANGE_NAME, startRecordMachine, whyNoRecords } from './record-machine.ts';
 
 export interface FleetOptions {
   /** Seeds the random choices of the faults. */
@@ -101,6 +101,13 @@ const unreachable = ({ message }: Error): never => {
 
 /** Undoes faults that an earlier run has left behind. Call it first: such a fault may make the cluster unreachable. */
 export async function healFleet(fleet: Fleet): Promise<void> {
+  const leases = await allEnded(fleet.hosts.map((host) => hasFreshLease(host, CHANGE_NAME))).catch(unreachable);
+  if (leases.includes(true))
+    throw refusal(
+      'NOT_EMPTY',
+      'another run of `stress` is using this fleet',
+      'end that run, or wait a minute if it was killed',
+    );
   const undone = await allEnded(fleet.hosts.map(undoLeftovers)).catch(unreachable);
   if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
 }
@@ -122,17 +129,14 @@ async function prepareForRecords(
   { records, onWaiting }: FleetOptions,
 ): Promise<Partial<Target>> {
   if (!records) return {};
-  const harm = whyNoRecords((await findLeader(contacts)).status);
-  if (harm !== null)
-    throw refusal(
-      'BAD_OPTION',
-      `this fleet cannot take the load of records, because ${harm}`,
-      'leave the load out with --workloads store',
-    );
   const doubts = doubtsAboutPath(await measurePath(contacts, tls), records);
   onWaiting('restarting the workers with a temporary state machine for the records');
   const progress: Progress = (_, text) => onWaiting(text);
-  const { shard, remove } = await startRecordMachine(fleet, contacts, progress);
+  const { shard, remove } = await startRecordMachine(fleet, contacts, progress, ({ name }) => {
+    const doubt = `${name} lost contact with this run, and deleted the run's records. Later failures say nothing about the cluster.`;
+    doubts.unshift(doubt);
+    onWaiting(doubt);
+  });
   const end = (): Promise<void> => remove().catch(({ message }) => onWaiting(message));
   await untilCaughtUp(fleet, { ...contacts, shard }).catch((error) => end().then(() => unreachable(error)));
   return { shards: [shard], isStoreShared: true, doubts, cleanUp: remove, end };
@@ -148,9 +152,19 @@ export async function stressFleet(
   joined: Target,
   options: FleetOptions,
 ): Promise<Target> {
-  const data = options.allowRandomCommands ? null : await foreignData(joined.workers, joined.tls);
+  const { status: leader } = await findLeader(contacts);
+  // The user's consent covers only the state machine that the run calls, and never a named machine.
+  const [named] = (leader.configuration.machines ?? []).map(({ name }) => `the machine ${name}`);
+  const data = named ?? (options.allowRandomCommands ? null : await foreignData(joined.workers, joined.tls));
   if (data !== null)
     throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none to only run checks');
+  const harm = options.records ? whyNoRecords(leader) : null;
+  if (harm !== null)
+    throw refusal(
+      'BAD_OPTION',
+      `this fleet cannot take the load of records, because ${harm}`,
+      'leave the load out with --workloads store',
+    );
   const inventories = await allEnded(fleet.hosts.map((host) => takeInventory(host, fleet))).catch(unreachable);
   const faults = chooseFaults(inventories, options);
   await untilCaughtUp(fleet, contacts).catch(unreachable);

@@ -14,7 +14,7 @@ import { createMachine } from '../../../ops/operator/control/machines.ts';
 import type { Contacts } from '../../../ops/operator/control/members.ts';
 import { type Fleet, filesOf, type Server } from '../../fleet/fleet.ts';
 import { untilHealthy } from '../../fleet/health.ts';
-import { onEach, type Progress, withOutcome } from '../../fleet/host.ts';
+import { type Host, onEach, type Progress, withOutcome } from '../../fleet/host.ts';
 import { syncFolder } from '../../fleet/install.ts';
 import { putFile, sh } from '../../fleet/shell.ts';
 import { scriptOf } from '../../fleet/supervision.ts';
@@ -23,14 +23,14 @@ import { applyUnderLease, type FaultInjection, UNLESS_REMOVED } from './arming.t
 
 /** The machine's module, relative to the fleet's folder. An absolute path could contain a separator of `--serve`. */
 const MODULE = 'run/stress-machine.mjs';
+/** Leftover undo scripts run in the order of their names. This change must be undone after all faults. */
+export const CHANGE_NAME = 'workers';
 const DELETE_ATTEMPTS = 3;
 
 /** Returns why the load of records would harm the cluster with this leader, or null if it would not. */
 export function whyNoRecords(leader: WorkerStatus): string | null {
   if (archiveStats(leader)?.setting) return 'its archive would keep the gigabytes that the load writes';
-  if (leader.snapshots.logBytes === null) return 'it takes no snapshots, so the load would fill its disks';
-  const [machine] = leader.configuration.machines ?? [];
-  return machine === undefined ? null : `its workers would have to stop serving the machine ${machine.name}`;
+  return leader.snapshots.logBytes === null ? 'it takes no snapshots, so the load would fill its disks' : null;
 }
 
 /**
@@ -68,15 +68,20 @@ done`,
 }
 
 /** Starts the machine, and resolves with the number of its shard. `remove` may be called more than once. */
-export async function startRecordMachine(fleet: Fleet, contacts: Contacts, progress: Progress) {
+export async function startRecordMachine(
+  fleet: Fleet,
+  contacts: Contacts,
+  progress: Progress,
+  onExpired: (host: Host) => void,
+) {
   // The name of a deleted machine cannot be used again.
   const name = `stress-${randomHex(4)}`;
   const input = await portableModule(fileURLToPath(LOGS_AND_STORE.module));
   await onEach(fleet.hosts, (host) => host.must('store the state machine', sh`cat > ${host.path(MODULE)}`, { input }));
-  // Leftover scripts run in the order of their names. This one needs a cluster without faults, and so must be the last.
   const undo = await applyUnderLease(
-    'workers',
+    CHANGE_NAME,
     fleet.workers.map((worker) => serving(fleet, worker, name)),
+    onExpired,
   );
   const healthy = (): Promise<void> => untilHealthy(fleet, fleet.hosts[0]!, progress);
   const notRemoved = (error: unknown): never => {
