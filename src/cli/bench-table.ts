@@ -36,7 +36,7 @@ function wrapped(text: string, columns = COLUMNS): string[] {
 export const describeSentences = (all: readonly string[]): string => all.flatMap((text) => wrapped(text)).join('\n');
 
 /** Formats headline results in two columns: the label, and the wrapped value with its note. */
-export function describeTiles(tiles: readonly Tile[]): string {
+function describeTiles(tiles: readonly Tile[]): string {
   const columns = Math.max(COLUMNS / 2, COLUMNS - 2 - Math.max(0, ...tiles.map(({ label }) => label.length)));
   return formatTable(
     tiles.flatMap(({ label, value, note }) =>

@@ -20,7 +20,8 @@ test('bench verifies every write and leaves only the requested reports behind', 
   ]);
   const load = ['--workload', 'journal', '--queue-depth', '8,64', '--seconds', '1', '--warmup-seconds', '0'];
   const stdout = await succeed('bench', ...load, ...files, '--dir', folder, '--allow-buffered');
-  const [, found, written] = /^Verdict .* ([\d,]+) of\s+([\d,]+)\s+acknowledged\s+writes\s+found/m.exec(stdout) ?? [];
+  const [, found, written] =
+    /^Verdict .*\s([\d,]+)\s+of\s+([\d,]+)\s+acknowledged\s+writes\s+found/m.exec(stdout) ?? [];
   assert.ok(found !== undefined && found !== '0' && found === written, stdout);
   assert.deepEqual(readdirSync(folder).sort(), ['run.hlog', 'run.html', 'run.json']);
   const report = JSON.parse(readFileSync(join(folder, 'run.json'), 'utf8'));

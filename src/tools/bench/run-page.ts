@@ -149,7 +149,7 @@ function chartsOf(run: BenchRun): Chart[] {
   const others = points.filter(({ line }) => !searched.has(line));
   return [
     openCurves(small, 'p99', run.p99Micros),
-    { ...openCurves(others, 'p99'), title: 'Latency (p99) of loads without a goal' },
+    { ...openCurves(others, 'p99'), title: `Latency (p99): ${others[0]?.line}` },
     openCurves(openPoints(run, 'p50'), 'p50'),
     percentiles,
   ].filter(({ series }) => series.length > 0);

@@ -48,7 +48,9 @@ const blockOf = ({ load: { batch, blockSize } }: BenchReport): string =>
 
 function resultCells(step: BenchReport, depth: string, rate = step.result.throughput): string[] {
   const speed = formatSpeed(rate * step.load.blockSize).replace(' MiB/s', '');
-  return [blockOf(step), depth, formatCount(rate), speed, ...latencyCells(step.result.latencyMicros)];
+  // Most reads take their bytes from a reply that has already arrived, so their latency says nothing.
+  const latencies = step.load.workload === 'read' ? [] : latencyCells(step.result.latencyMicros);
+  return [blockOf(step), depth, formatCount(rate), speed, ...latencies];
 }
 
 function searchRow(run: BenchRun, answer: Answer): string[] {

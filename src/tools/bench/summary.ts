@@ -131,8 +131,9 @@ function verdictOf(run: BenchRun): Tile {
   if (failure !== null) return failure;
   const label = 'Verdict';
   const found = run.readBack === null ? '' : foundOf(run.readBack);
-  if (warningsOf(run).length > 0)
-    return { label, value: '! Figures in doubt', note: clauses('see above', found), health: 'warning' };
+  const doubts = warningsOf(run).length;
+  const why = `${formatCounted(doubts, 'reason')} above`;
+  if (doubts > 0) return { label, value: '! Figures in doubt', note: clauses(why, found), health: 'warning' };
   if (found !== '') return { label, value: '✓ Verified', note: found, health: 'good' };
   const writes = sum(run.steps.map(({ load, result }) => (load.workload === 'read' ? 0 : result.acknowledged)));
   return { label, value: '✓ No errors', note: `${formatCounted(writes, 'write')} acknowledged`, health: 'good' };
@@ -194,7 +195,8 @@ export function leadingAnswers(run: BenchRun): Answer[] {
 }
 
 export function headlineOf(run: BenchRun): Headline {
-  const answers = leadingAnswers(run);
+  // A search has several results of one kind. Only the first gets a tile, and the table has them all.
+  const answers = leadingAnswers(run).filter(({ kind }, at, all) => kind === undefined || kind !== all[at - 1]?.kind);
   const limit = answers[0]?.limit;
   const unreached = phraseTile('Limit', 'not reached: the system kept up with the given --rate');
   return {
