@@ -95,7 +95,7 @@ export function describeRun(run: BenchRun, hasDetails = false): string {
   const results = resultsTable(run);
   const whole = headlineOf(run);
   const hasTable = results.rows.length > 0;
-  // The table has the results of all further tiles.
+  // Keep only the verdict and the main result, because the table shows the other results.
   const headline = hasTable ? { ...whole, tiles: whole.tiles.slice(0, 2) } : whole;
   const setup = hasDetails ? `${headingOf(run)}.` : `${subjectOf(run)}. --details shows more.`;
   const table = hasTable

@@ -18,7 +18,10 @@ export interface Answer {
   readonly samples?: number;
   readonly unit: 'writes/s' | 'bytes/s' | 'µs';
   readonly value: number;
-  /** The 95 % confidence interval of `value`. Null if the measurement was too short. */
+  /**
+   * The 95 % confidence interval of `value`. For a rate within the p99, it runs from a clear pass to an overload instead.
+   * Null if the measurement was too short.
+   */
   readonly range: readonly [low: number, high: number] | null;
   /** The start time of the load that gave this answer. It identifies that load in `BenchRun.steps`. */
   readonly time: string;

@@ -6,13 +6,22 @@ import { isDeepStrictEqual } from 'node:util';
 import { formatCount } from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
 import { type Page, phraseTile, type Table, type Tile } from '../../ops/web/report-page.ts';
-import { areApart, judgeRatio, type Outcome } from '../load/noise.ts';
+import { doubtsAbout, hasCollapsed, judgeRatio, type Outcome } from '../load/noise.ts';
 import type { Answer } from './answer.ts';
 import { ALONE, hostsTable, quorumCells } from './host-tables.ts';
 import { openCurves, openPoints, searchedRates } from './load-curves.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
 import { headingOf, subjectOf } from './run-table.ts';
-import { absencesOf, failureOf, formatIn, formatRange, leadingAnswers, shortNameOf, warningsOf } from './summary.ts';
+import {
+  absencesOf,
+  failureOf,
+  flawsOf,
+  formatIn,
+  formatRange,
+  leadingAnswers,
+  shortNameOf,
+  warningsOf,
+} from './summary.ts';
 
 /** One of the runs that are compared. */
 export interface Contender {
@@ -39,10 +48,21 @@ export function parseRun(text: string): BenchRun | null {
 const gainOf = (answer: Answer, other: Answer): number =>
   answer.value === other.value ? 1 : (answer.value / other.value) ** (answer.unit === 'µs' ? -1 : 1);
 
-/** Classifies `answer` relative to `other`. A difference is unclear if noise may explain it. */
-export function differenceOf(answer: Answer, other: Answer): 'better' | 'worse' | 'unclear' {
-  if (!areApart(answer, other)) return 'unclear';
-  return gainOf(answer, other) > 1 ? 'better' : 'worse';
+/** Judges whether `now` of the candidate is at least `share` times as good as `old` of the baseline. */
+function judge(now: Answer, old: Answer, share: number, candidate: Contender, baseline: Contender): Outcome {
+  const noise = { baseline: baseline.run.noise, candidate: candidate.run.noise };
+  return old.unit === 'µs' ? judgeRatio(old, now, share, noise) : judgeRatio(now, old, share, noise);
+}
+
+const DIFFERENCES = { passed: 'better', failed: 'worse', 'too noisy': 'unclear' } as const;
+
+/** Classifies the answer of the run `at` relative to that of the run `other`. `answers` has an answer of each run. */
+export function differenceOf(answers: readonly Answer[], all: readonly Contender[], at: number, other = 0): string {
+  const now = answers[at]!;
+  const old = answers[other]!;
+  if (now.value === old.value) return 'unclear';
+  if (now.value === 0 || old.value === 0) return now.value === 0 ? 'worse' : 'better';
+  return DIFFERENCES[judge(now, old, 1, all[at]!, all[other]!)];
 }
 
 const answerIn = ({ run }: Contender, name: string): Answer | undefined => run.answers.find((it) => it.name === name);
@@ -76,8 +96,19 @@ function outcomeOf(contender: Contender, baseline: Contender, old: Answer, share
   const now = answerIn(contender, old.name);
   if (!now?.value || old.value === 0) return 'failed';
   if (isDeepStrictEqual(now, old)) return 'passed'; // no noise lies between a measurement and itself
-  const noise = { baseline: baseline.run.noise, candidate: contender.run.noise };
-  return old.unit === 'µs' ? judgeRatio(old, now, share, noise) : judgeRatio(now, old, share, noise);
+  if (old.unit !== 'µs' && hasCollapsed(gainOf(now, old), share, contender.run.noise)) return 'failed';
+  const outcome = judge(now, old, share, contender, baseline);
+  // For example, a state machine that has begun to refuse its calls looks faster.
+  return outcome === 'passed' && [baseline, contender].some(({ run }) => flawsOf(run).length > 0)
+    ? 'too noisy'
+    : outcome;
+}
+
+/** Says why a gate could not judge an answer. */
+function whyUnclear(pair: readonly Contender[], name: string): string {
+  if (pair.some(({ run }) => doubtsAbout(run.noise).length > 0)) return 'a host was busy';
+  if (pair.some((it) => answerIn(it, name)?.range === null)) return 'a run was too short';
+  return pair.some(({ run }) => flawsOf(run).length > 0) ? 'a load is in doubt' : 'its range includes the threshold';
 }
 
 /** The regression check. Returns the worst outcome of all runs and answers, and the reasons for that outcome. */
@@ -90,10 +121,12 @@ export function gateOf(all: readonly Contender[], share: number): { outcome: Out
       const now = answerIn(contender, old.name);
       const missing = now === undefined ? 'was not measured' : 'was not found';
       const what = now?.value ? `is ${shownValue(now)} instead of ${shownValue(old)}` : missing;
+      const outcome = outcomeOf(contender, baseline, old, share);
+      const why = outcome === 'too noisy' ? `, but ${whyUnclear([baseline, contender], old.name)}` : '';
       return {
-        outcome: outcomeOf(contender, baseline, old, share),
+        outcome,
         gain: now?.value ? gainOf(now, old) : 0,
-        reason: `${contender.name}: "${shortNameOf(baseline.run, old)}" ${what}`,
+        reason: `${contender.name}: "${shortNameOf(baseline.run, old)}" ${what}${why}`,
       };
     });
   });
@@ -110,8 +143,14 @@ function gateTile(all: readonly Contender[], share: number): Tile {
   const label = 'Verdict';
   const worst = `${reasons[0]}${reasons.length > 1 ? ` (the worst of ${reasons.length})` : ''}`;
   if (outcome === 'failed') return { label, value: '✗ Failed', note: worst, health: 'bad' };
+  const health = doubtsOf(all, true).length === 0 ? 'good' : 'warning';
   if (outcome === 'passed')
-    return { label, value: '✓ Passed', note: `each result is at least ${share} times as good`, health: 'good' };
+    return {
+      label,
+      value: health === 'good' ? '✓ Passed' : '! Passed',
+      note: `each result is at least ${share} times as good`,
+      health,
+    };
   const note = `${worst}. Measure for more --seconds on quiet hosts.`;
   return { label, value: '! Too noisy to tell', note, health: 'warning' };
 }
@@ -121,7 +160,7 @@ function differencesTile(all: readonly Contender[]): Tile {
   const common = commonAnswers(all);
   const counts = all.flatMap(({ name }, at) => {
     const parts = ['better', 'worse'].flatMap((wanted) => {
-      const { length } = common.filter((answers) => differenceOf(answers[at]!, answers[0]!) === wanted);
+      const { length } = common.filter((answers) => differenceOf(answers, all, at) === wanted);
       return length === 0 ? [] : `${wanted} in ${length}`;
     });
     return parts.length === 0 ? [] : `${name} is ${parts.join(' and ')} of ${common.length} results`;
@@ -138,11 +177,13 @@ export function overviewsOf(all: readonly Contender[], share: number): Table[] {
     head: ['', baseline.name, contender.name, 'ratio', share === 0 ? 'change' : 'gate', 'fewest\nsamples'],
     rows: commonAnswers([baseline, contender]).map((pair) => {
       const [old, now] = pair as [Answer, Answer];
+      const isJudged = [baseline, contender].every((it) => defectOf(it, baseline) === undefined);
+      const outcome = isJudged ? outcomeOf(contender, baseline, old, share) : '';
       return [
         shortNameOf(baseline.run, old).replace(' per call', '/call'),
         ...pair.map((it) => shownValue(it).replace(' IOPS', '/s')),
         ratioOf(now, old),
-        share === 0 ? differenceOf(now, old) : outcomeOf(contender, baseline, old, share),
+        share === 0 ? differenceOf(pair, [baseline, contender], 1) : outcome,
         old.samples === undefined ? '' : formatCount(Math.min(old.samples, now.samples ?? 0)),
       ];
     }),
@@ -192,7 +233,7 @@ function winnerTile(
   if (answers.every(({ value }) => value === 0)) return { label, value: 'None in any run', note: '' };
   const best = answers.reduce((one, other) => (gainOf(other, one) > 1 ? other : one));
   const level = all
-    .filter((_, at) => answers[at]!.value > 0 && differenceOf(answers[at]!, best) !== 'worse')
+    .filter((_, at) => differenceOf(answers, all, at, answers.indexOf(best)) !== 'worse')
     .map(({ name }) => name);
   const note = all.map(({ name }, at) => `${shown(at)} for ${name}`).join('\n');
   return { label, value: level.length === all.length ? 'No clear winner' : `${level.join(' or ')} wins`, note };
@@ -226,13 +267,15 @@ function chartsOf(all: readonly Contender[]): Chart[] {
 /** Returns the doubts of all runs, beginning with the gravest of each run. A doubt that runs share is said once. */
 function doubtsOf(all: readonly Contender[], hasGate: boolean): string[] {
   const common = commonAnswers(all).flat();
-  const doubts = all.flatMap(({ name, run }) => {
+  const doubts = all.flatMap(({ name, run }, at) => {
+    const isCopy = at > 0 && isDeepStrictEqual(run.answers, all[0]!.run.answers);
     const failure = hasGate ? null : failureOf(run); // the verdict of a gate names a failure itself
     const alone = run.answers.filter((answer) => !common.includes(answer)).map((answer) => answer.name);
     return [
       ...(failure === null ? [] : [`${failure.value.slice(2)}: ${failure.note}.`]),
       ...(headingOf(run) === headingOf(all[0]!.run) ? [] : [`Its setup differs: ${headingOf(run)}.`]),
       ...warningsOf(run),
+      ...(isCopy ? ['It is the same measurement as the first report.'] : []),
       ...(alone.length === 0 ? [] : [`Not compared, because another run lacks them: ${alone.join('; ')}.`]),
     ].map((text, rank) => ({ name, text, rank }));
   });

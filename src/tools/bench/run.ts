@@ -48,7 +48,7 @@ export interface BenchRun {
    * same `load`, except that `load.mode` names the other store.
    */
   readonly others: BenchReport[];
-  /** What other programs and hypervisors took from each host during the loads. Absent in earlier reports. */
+  /** What other programs and hypervisors took from each host during the loads. Absent until a load has ended. */
   noise?: readonly HostNoise[];
   /** The p99 latency goal. Present only if the run searched for the highest rate. */
   p99Micros?: number;

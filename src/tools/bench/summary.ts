@@ -120,8 +120,8 @@ export function failureOf(run: BenchRun): Tile | null {
   const missed = run.answers.find(({ kind, value }) => kind === 'within-p99' && value === 0);
   if (missed === undefined) return null;
   const { batch, blockSize } = stepOf(run, missed).load;
-  const isOnly = run.answers.some(({ kind, value }) => kind === 'within-p99' && value > 0);
-  const which = isOnly ? ` for ${batch} per call of ${formatSize(blockSize)}` : '';
+  const hasOtherRate = run.answers.some(({ kind, value }) => kind === 'within-p99' && value > 0);
+  const which = hasOtherRate ? ` for ${batch} per call of ${formatSize(blockSize)}` : '';
   return warning(`No rate within a p99 of ${formatMicros(run.p99Micros!)}${which}`, whyNoRate(run, missed));
 }
 
@@ -275,6 +275,13 @@ export function absencesOf({ steps, hardware }: BenchRun): string[] {
 const aboutFixedLoads = (run: BenchRun, describe: (step: BenchReport) => string[]): string[] =>
   isFixed(run) ? run.steps.flatMap((step) => describe(step).map((it) => `At ${nameOf(step, run.steps)}, ${it}.`)) : [];
 
+/** Returns the reasons why the loads may not have measured what the user meant them to. */
+export const flawsOf = (run: BenchRun): string[] => [
+  ...(run.machine ? refusalsOf(run.machine) : []),
+  ...aboutFixedLoads(run, (step) => [...shortfallOf(step), ...unseenOf(step)]),
+  ...fewSamplesOf(run),
+];
+
 /** Returns the reasons to doubt the run's results, the gravest first. */
 export function warningsOf(run: BenchRun): string[] {
   const { hardware } = run;
@@ -282,8 +289,7 @@ export function warningsOf(run: BenchRun): string[] {
   return [
     ...absencesOf(run),
     ...doubtsAbout(run.noise),
-    ...(run.machine ? refusalsOf(run.machine) : []),
-    ...aboutFixedLoads(run, (step) => [...shortfallOf(step), ...unseenOf(step)]),
+    ...flawsOf(run),
     ...onePerDrive(hardware).flatMap((scribe) => {
       const { id, host, disk } = scribe;
       if (disk === null) return hardware.leader === null ? [] : `The disk of ${id} on ${host} could not be measured.`;
@@ -292,7 +298,6 @@ export function warningsOf(run: BenchRun): string[] {
     }),
     ...hiddenStallsOf(run),
     ...spreadOf(run),
-    ...fewSamplesOf(run),
   ];
 }
 

@@ -21,8 +21,10 @@ import type { Reading } from './utilization.ts';
 const CROWDED = 0.2;
 /** A host is noisy if the hypervisor takes this share of its processors, which stalls threads for milliseconds. */
 const STOLEN = 0.05;
-/** Steal time that lasts this long can spoil one load of a run, even if the mean of the run is low. */
+/** Noise that lasts this long can spoil one load of a run, even if the mean of the run is low. */
 const BURST_SECONDS = 3;
+/** A burst of other programs must reach this share, because kernel threads that serve a heavy load count among them. */
+const CROWDED_BURST = 0.4;
 /** Other programs may explain a slow second if their share exceeds their usual share by this much. */
 const SURGE = 0.15;
 /** Linux counts processor time in ticks of 10 ms, so a shorter sample would be too coarse. */
@@ -31,7 +33,7 @@ const START_MILLIS = 500;
 const AGREEING = 1.2;
 /** Rounds agree if their throughput varies by at most this share. */
 const SPREAD = 0.1;
-/** A result below this part of a gate's threshold fails despite any noise: one stall can widen a range without end. */
+/** A rate has collapsed if it is below a gate's threshold times this factor. */
 const COLLAPSED = 0.5;
 
 /** The noise on one host. Both shares are of the same processors and the same `seconds`, so their sum is at most 1. */
@@ -77,7 +79,7 @@ const othersShareOf = ({ total, busy, stolen }: Record<'total' | 'busy' | 'stole
 function noiseBetween(host: string, before: Counters, after: Counters): HostNoise | null {
   if (before.processes.size !== after.processes.size) return null;
   let own = after.treeMillis - before.treeMillis;
-  // Processes may be pinned to some of the processors. The process that may use the most speaks for the host.
+  // Processes may be pinned to some of the processors. Take the host's times from the least restricted process.
   let widest = { total: 0, busy: 0, stolen: 0, seconds: 0 };
   for (const [id, now] of after.processes) {
     const old = before.processes.get(id);
@@ -103,6 +105,12 @@ function joined(first: HostNoise | undefined, second: HostNoise): HostNoise {
 
 const isNoisy = ({ others, stolen }: HostNoise): boolean => others >= CROWDED || stolen >= STOLEN;
 
+/** Returns the noise of one period as a multiple of the least noise that counts as a burst. */
+const burstOf = (noise: HostNoise | undefined): number =>
+  noise === undefined || noise.seconds < BURST_SECONDS
+    ? 0
+    : Math.max(noise.others / CROWDED_BURST, noise.stolen / STOLEN);
+
 /** Reads our processes. A reading with the role `load` must be of this process, and names this host. */
 type Processes = Pick<MeasuredSystem, 'readings' | 'followers'>;
 
@@ -127,20 +135,19 @@ export class NoiseWatch {
       const noise = before === undefined ? null : noiseBetween(host, before, after);
       if (noise === null) continue;
       this.#means.set(host, joined(this.#means.get(host), noise));
-      if (noise.seconds >= BURST_SECONDS && noise.stolen >= (this.#bursts.get(host)?.stolen ?? STOLEN))
-        this.#bursts.set(host, noise);
+      if (burstOf(noise) >= Math.max(1, burstOf(this.#bursts.get(host)))) this.#bursts.set(host, noise);
     }
     this.#last = hosts;
     return readings;
   }
 
-  /** The mean noise of each host so far. If a mean would hide a burst of steal time, the worst burst replaces it. */
+  /** The mean noise of each host so far. If a mean would hide a burst, the worst burst replaces it. */
   get found(): HostNoise[] {
     return [...this.#means].map(([host, mean]) => (isNoisy(mean) ? mean : (this.#bursts.get(host) ?? mean)));
   }
 }
 
-/** Says who took how much. It gives one figure, also if there were two takers. */
+/** Describes the noise with one figure, which is a sum if both other programs and the hypervisor took time. */
 function takenFrom({ host, others, stolen }: HostNoise): string {
   const part = (share: number): string => `${formatShare(share)} of the processors of ${host}`;
   if (stolen < STOLEN) return `Other programs used ${part(others)}`;
@@ -196,11 +203,11 @@ interface Estimate {
 }
 
 /**
- * Whether two values differ by more than their noise. Their intervals must not overlap at all, because an interval
- * reflects only the variation within one run, and separate runs vary more than that.
+ * Whether a rate fell so far on quiet hosts that its range does not matter. A regression that causes stalls also widens
+ * its own range, and would otherwise always be too noisy to tell.
  */
-export const areApart = ({ range: one }: Estimate, { range: other }: Estimate): boolean =>
-  one !== null && other !== null && (one[0] > other[1] || other[0] > one[1]);
+export const hasCollapsed = (ratio: number, threshold: number, noise: readonly HostNoise[] = []): boolean =>
+  ratio < COLLAPSED * threshold && !noise.some(isNoisy);
 
 export type Outcome = 'passed' | 'failed' | 'too noisy';
 
@@ -218,7 +225,6 @@ export function judgeRatio(
   noise: Record<'baseline' | 'candidate', readonly HostNoise[] | undefined>,
 ): Outcome {
   const ratio = dividend.value / divisor.value;
-  if (ratio < COLLAPSED * threshold) return 'failed';
   if (dividend.range === null || divisor.range === null) return 'too noisy';
   // The relative errors of two independent measurements add in quadrature.
   const margin = (ofDividend: number, ofDivisor: number): number =>

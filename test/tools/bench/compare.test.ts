@@ -26,13 +26,21 @@ const fewer = await contender('fewer', around(10), 50);
 const noisy = await contender('noisy', [...around(4, 11), ...around(13, 13)]);
 
 /** Classifies the differences in throughput, p50 and p99 between two runs. */
-const differences = (...pair: Contender[]) => commonAnswers(pair).map(([old, now]) => differenceOf(now!, old!));
+const differences = (...pair: Contender[]) => commonAnswers(pair).map((answers) => differenceOf(answers, pair, 1));
 
 test('a difference counts as better or worse only if it exceeds the noise', async () => {
   assert.deepEqual(differences(steady, slower), ['unclear', 'worse', 'worse']);
   assert.deepEqual(differences(fewer, steady), ['better', 'unclear', 'unclear']);
   assert.equal(differences(steady, noisy)[1], 'unclear');
   assert.equal(differences(steady, await contender('short', [50]))[1], 'unclear');
+});
+
+test('a run on busy hosts is not called worse', () => {
+  assert.equal(differences(steady, { ...fewer, run: { ...fewer.run, noise: BUSY_HOSTS } })[0], 'unclear');
+});
+
+test('a gate does not pass a run beside a baseline with too few samples', async () => {
+  assert.equal(gateOf([await contender('sparse', around(12), 2), steady], 0.9).outcome, 'too noisy');
 });
 
 test('consecutive slow seconds widen the range more than scattered slow seconds', () => {
@@ -62,6 +70,7 @@ for (const [ratio, spread, busy, outcome] of [
   [0.95, 1.2, 'no', 'too noisy'],
   [0.55, 1.36, 'no', 'failed'], // the two ranges touch
   [0.55, 2, 'no', 'too noisy'],
+  [0.3, 1.02, 'the new', 'too noisy'],
   [0.95, null, 'no', 'too noisy'],
   [0.95, 1.02, 'the old', 'too noisy'],
   [0.85, 1.02, 'the old', 'failed'],
@@ -99,7 +108,7 @@ test('a gate fails a run of another workload', () => {
   assert.match(failuresOf([steady, changed({ steps })], 0.9).join(), /journal .* instead of append/);
 });
 
-test('a gate fails a collapse of throughput, however noisy the runs are', () => {
+test('a gate fails a collapse of throughput, however wide its range is', () => {
   assert.match(failuresOf([valued(100), valued(10)], 0.9).join(), /10 IOPS instead of 100 IOPS/);
 });
 

@@ -48,6 +48,10 @@ test('a long run does not hide a burst of steal time', async () => {
   assert.match(await judged([at(0)], [at(4, burst)], [at(100, burst)]), /^The hypervisor .* 25 % .* over 4 s/);
 });
 
+test('a long run does not hide a burst of another program', async () => {
+  assert.match(await judged([at(0)], [at(30, { busy: 18 })], [at(120, { busy: 18 })]), /^Other .* 60 % .* over 30 s/);
+});
+
 test('the time of a server that was restarted is not blamed on other programs', async () => {
   const restarted = [[at(0)], [at(10, { busy: 10, own: 1, pid: 8 })]];
   assert.equal(await judged(...restarted), '');
