@@ -6,11 +6,13 @@
  * Writing and reading take turns. Reads beside the writes would lower the rate, which would look like the end of a cache.
  */
 import { randomInt } from 'node:crypto';
+import { statSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { releaseFreedMemory } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { VERSION } from '../../base/version.ts';
+import { deviceOf } from '../../storage/device.ts';
 import type { DurableLog } from '../../storage/durable-log.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { BUSY, type Limit, limit, limitOf } from '../bench/limit.ts';
@@ -306,7 +308,9 @@ class BurnIn {
 export async function runBurnIn(parent: string, load: BurnInLoad, options: BurnInOptions): Promise<BurnInReport> {
   for (const doubt of await doubtsAtStart(THIS_PROCESS)) options.note(doubt);
   const { path, remove } = await makeScratchDirectory(parent, 'scriptorium-burn-in');
-  options.note(`filling ${formatBytes(load.sizeBytes)} in ${path}`);
+  options.note(`filling ${formatBytes(load.sizeBytes)} in ${path}, on ${deviceOf(path) ?? 'an unknown device'}`);
+  if (statSync(path).dev === statSync('/').dev)
+    options.note(`${parent} is on the root file system. If you meant another drive, press Ctrl+C and mount it.`);
   let report: BurnInReport | undefined;
   try {
     report = await new BurnIn(path, load, options).run();

@@ -16,7 +16,7 @@ import { commonLimit } from '../bench/plans/highest-rate.ts';
 import { limitTile } from '../bench/summary.ts';
 import { doubtsAbout } from '../load/noise.ts';
 import type { BurnInReport } from './burn-in.ts';
-import { directoryOf, type PowerRun } from './power-format.ts';
+import { directoryOf, POWER_QUEUE_DEPTH, type PowerRun } from './power-format.ts';
 import { judge } from './power-test.ts';
 import type { Drive } from './records.ts';
 import { type Drop, type Point, rateOf, recordsOf, secondsOf } from './series.ts';
@@ -180,11 +180,15 @@ export function powerPage(run: PowerRun, checkAgain: string): Page {
   const { ssh, load, started, acknowledged, writeSeconds, found, writeError, verifyError } = run;
   const { verdict, reason } = judge(run);
   const isShort = verdict === 'kept' && writeSeconds < POWER_CUT_AFTER_SECONDS;
+  const unheard = verdict === 'kept' ? (found?.records?.lastIndex ?? 0) - acknowledged : 0;
   const isMoved = found !== null && started !== null && found.host !== started.drive.host;
   const warnings = [
     ...(verifyError === null ? [] : [`The records could not be read: ${verifyError}`]),
     ...(writeError === null ? [] : [`The writer has failed: ${writeError}`]),
     ...doubtsAboutDrive(started?.drive),
+    ...(unheard > POWER_QUEUE_DEPTH
+      ? [`At least ${unheard} writes before the cut were not recorded. Record from a host that is nearer.`]
+      : []),
     ...(isMoved ? [`The records were written on ${started.drive.host}, but read on ${found.host}.`] : []),
     ...(isShort
       ? [`The power failed after only ${span(writeSeconds)} of writing. Repeat the test, and cut it later.`]

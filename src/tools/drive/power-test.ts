@@ -27,7 +27,7 @@ const RETRY_MILLIS = 5000;
 /** The shell's exit code for a program that it cannot find. */
 const NOT_FOUND = 127;
 /** If the writer went on for longer than this without being heard, the recorded writes had time to leave a cache. */
-const MAX_UNHEARD_SECONDS = 1;
+const MAX_UNHEARD_SECONDS = 0.1;
 
 interface Judgement {
   readonly verdict: 'kept' | 'lost' | 'unknown';
@@ -46,7 +46,7 @@ export function judge({ ssh, load, started, acknowledged, writeSeconds, ending, 
         'If the right drive is mounted there, it has lost the whole directory',
     );
   if (repairableIndex !== null && repairableIndex >= acknowledged)
-    return unknown(`${records.problem}. The damage lies behind the last recorded acknowledgement. ${again}`);
+    return unknown(`${records.problem}. The damage comes after the last recorded acknowledgement. ${again}`);
   if (records.problem !== null) return { verdict: 'lost', reason: records.problem };
   if (ending === null || records.intact !== acknowledged)
     return unknown(`the end of the writes was not recorded. ${again}`);

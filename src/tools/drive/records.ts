@@ -10,6 +10,7 @@ import { statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes, formatCount } from '../../base/format.ts';
+import { assert } from '../../core/assert.ts';
 import { deviceOf } from '../../storage/device.ts';
 import { DurableLog } from '../../storage/durable-log.ts';
 import { cannotRead, codeOf } from '../../storage/file-errors.ts';
@@ -145,5 +146,6 @@ export async function verifyRecords(
   for (const ending of await Promise.allSettled(readers)) if (ending.status === 'rejected') throw ending.reason;
   if (lastIndex < to)
     problem ??= `the acknowledged records ${formatCount(lastIndex + 1)} to ${formatCount(to)} are missing`;
+  assert(problem !== null || intact === to - from + 1, 'a verification without a problem has read every record');
   return { intact, lastIndex, problem };
 }

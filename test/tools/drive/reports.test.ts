@@ -62,13 +62,13 @@ for (const [name, change, expected] of [
   ['the recorder was killed', { ending: null }, /^unknown: the end .* not recorded/],
   [
     'the network failed first',
-    { found: { ...found, records: { ...found.records!, lastIndex: 23_000 } } },
-    /^unknown: the connection broke 3,000 writes/,
+    { found: { ...found, records: { ...found.records!, lastIndex: 20_300 } } },
+    /^unknown: the connection broke 300 writes/,
   ],
   [
     'later writes are damaged',
     { found: { ...found, records: unopened, repairableIndex: 20_000 } },
-    /^unknown: .* behind/,
+    /^unknown: .* comes after/,
   ],
   ['recorded writes are damaged', { found: { ...found, records: unopened, repairableIndex: 19_999 } }, /^lost/],
 ] satisfies [string, Partial<PowerRun>, RegExp][])
