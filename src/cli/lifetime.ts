@@ -1,4 +1,6 @@
 /** Keeps a server process running until it gets a signal, its parent process ends, or the server fails. */
+import { closeSync } from 'node:fs';
+import { isatty } from 'node:tty';
 import { print, printJson } from './output.ts';
 
 /**
@@ -74,4 +76,9 @@ export async function orStop<T>(needed: Promise<T>, stop: () => Promise<void>): 
 export function outliveTerminal(): void {
   process.on('SIGHUP', () => {});
   process.stdout.removeAllListeners('error').on('error', () => {});
+  // At its exit, Node.js restores the settings of each terminal that it still has open, and aborts if that fails.
+  const terminals = [0, 1, 2].filter((descriptor) => isatty(descriptor));
+  process.once('exit', () => {
+    for (const descriptor of terminals) if (!isatty(descriptor)) closeSync(descriptor);
+  });
 }

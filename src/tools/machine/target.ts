@@ -27,7 +27,8 @@ export function machineSubject(machine: UserMachine, system: Cluster, mode: stri
   const rejected = (name: string, error: unknown): void => {
     const code = isScriptoriumError(error) ? error.code : null;
     if (isBug(error)) {
-      errors.example ||= `the command ${name}: ${error.message}`;
+      // The message of a typed machine already begins with the command's name.
+      errors.example ||= `the command ${machine.isTyped ? '' : `${name}: `}${error.message}`;
       if (errors.commands++ === 0) note(`The state machine threw an error; fix ${errors.example}`);
     } else if (isRefusal(error) || code === 'INVALID_INPUT' || code === 'COMMAND_FAILED') counts.refused += 1;
     else throw error;

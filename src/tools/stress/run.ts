@@ -303,13 +303,13 @@ class Stress {
     const timeline = this.#timeline;
     for (const workload of this.#workloads) workload.start();
     await this.#served();
-    // The first fault is chosen as of the start, so that a slow start does not leave a short run without any fault.
+    // The first phase comes even if a slow start has used up the time.
     let nowSeconds = 0;
     if (faults) await this.#measureUsualRate();
     timeline.forgetGap();
     let checked = Promise.resolve();
     while (!this.#schedule.isOver(nowSeconds) && signal?.aborted !== true && this.#verdict === 'valid') {
-      const name = this.#schedule.begin(nowSeconds);
+      const name = this.#schedule.begin(timeline.seconds);
       const fault = faults && name ? await this.#suffer(faults, name) : await this.#watch();
       this.#schedule.end(timeline.seconds);
       this.#step = 'the load';

@@ -74,12 +74,15 @@ export class Schedule {
 
   /** Chooses the next fault. Returns null if no fault fits into the time that is left. */
   begin(nowSeconds: number): FaultName | null {
-    const fitsWith = (margin: number) => (name: FaultName) => {
+    const lastSeconds = this.seconds + OVERTIME_SECONDS;
+    const endsInTime = (name: FaultName): boolean => {
       const isUntried = name in this.#typical && !this.#tookSeconds.has(name);
-      return nowSeconds + (isUntried ? margin : 1) * this.#expected(name) <= this.seconds + OVERTIME_SECONDS;
+      return nowSeconds + (isUntried ? UNTRIED_MARGIN : 1) * this.#expected(name) <= lastSeconds;
     };
-    // Do without the margin if the run would otherwise have no fault at all.
-    const fits = fitsWith(this.#begun.size > 0 || this.#names.some(fitsWith(UNTRIED_MARGIN)) ? UNTRIED_MARGIN : 1);
+    // Neither the margin nor a slow start may leave a run without any fault, if its shortest fault fits the whole limit.
+    const shortest = Math.min(lastSeconds, ...this.#names.map((name) => this.#expected(name)));
+    const fits = (name: FaultName): boolean =>
+      endsInTime(name) || (this.#begun.size === 0 && this.#expected(name) <= shortest);
     if (!this.#names.some(fits)) return null;
     if (!this.#left.some(fits)) {
       this.#left = [...this.#names];

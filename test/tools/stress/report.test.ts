@@ -38,6 +38,8 @@ test('with a time limit, only faults that fit begin, and the others are named', 
 test('a long fault that has not come yet needs a margin, unless the run would have no fault', () => {
   assert.doesNotMatch(follow(new Schedule(1, ['copy', 'kill'], 60), 4).join(), /copy/);
   assert.equal(new Schedule(1, ['copy'], 60).begin(0), 'copy');
+  assert.equal(new Schedule(1, ['copy'], 10).begin(0), null);
+  assert.equal(new Schedule(1, ['wipe', 'kill'], 10).begin(20), 'kill');
 });
 
 test('after a slow fault, the other faults are expected to be slow too', () => {
