@@ -8,21 +8,22 @@ import { labelOf } from '../cluster/local-cluster.ts';
 import { inShard, type Stats } from './target.ts';
 import type { OpenWorkload, Workload, WorkloadContext } from './workload.ts';
 
-/** Opens `open` in one shard of several. Its histories go into a folder of their own, and its failures name the shard. */
+/** Opens `open` in one shard. If there are several, its histories get their own folder, and its failures name the shard. */
 export async function openInShard(open: OpenWorkload, context: WorkloadContext, shard: number): Promise<Workload> {
-  if ((context.target.shards ?? [0]).length === 1)
-    return await open({ ...context, target: inShard(context.target, shard) });
-  const directory = join(context.directory, labelOf(shard));
+  if (shard === 0) return await open(context);
+  const isAlone = context.target.shards?.length === 1;
+  const where = isAlone ? '' : `in shard ${labelOf(shard)}: `;
+  const directory = isAlone ? context.directory : join(context.directory, labelOf(shard));
   mkdirSync(directory, { recursive: true });
   const workload = await open({
     ...context,
     directory,
     target: inShard(context.target, shard),
-    fail: ({ verdict, report }) => context.fail({ verdict, report: `in shard ${labelOf(shard)}: ${report}` }),
+    fail: ({ verdict, report }) => context.fail({ verdict, report: where + report }),
   });
   const naming = (step: Promise<void>): Promise<void> =>
     step.catch((error: Error) => {
-      error.message = `in shard ${labelOf(shard)}: ${error.message}`;
+      error.message = where + error.message;
       throw error;
     });
   return {
