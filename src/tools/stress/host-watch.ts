@@ -44,6 +44,26 @@ const shardsIn = (cluster: ClusterStatus): ClusterStatus[] => [
 const isWhole = ({ damaged, objects, dataBlobs }: ScribeStatus): boolean =>
   damaged.length + objects.damaged.length + objects.missing.length + dataBlobs.damaged + dataBlobs.missing === 0;
 
+/**
+ * A server gives the ages of its events as of its answer, which can come seconds after the question on a busy host. An
+ * election would then seem to precede its fault. This function counts all ages from `wallMillis` on the local clock.
+ */
+function asOf(wallMillis: number, cluster: ClusterStatus): ClusterStatus {
+  const shifted = <Status extends ScribeStatus | WorkerStatus>(status: Status, id: string): Status => {
+    const clock = cluster.clocks.find(({ server }) => server === id);
+    const lateMillis = clock === undefined ? 0 : status.host.wallMillis - clock.aheadMillis - wallMillis;
+    const { history } = status;
+    const events = history.events.map((event) => ({ ...event, ageMillis: event.ageMillis - lateMillis }));
+    return { ...status, history: { ...history, events, runsMillis: history.runsMillis - lateMillis } };
+  };
+  return {
+    ...cluster,
+    scribes: cluster.scribes.map((it) => (answered(it) ? shifted(it, it.scribeId) : it)),
+    workers: cluster.workers.map((it) => shifted(it, it.workerId)),
+    ...(cluster.shards && { shards: cluster.shards.map((it) => ({ ...it, status: asOf(wallMillis, it.status) })) }),
+  };
+}
+
 export class HostWatch {
   /** The scribes' reasons why their disks may lose writes in a power cut. */
   readonly diskWarnings = new Set<string>();
@@ -107,7 +127,7 @@ export class HostWatch {
   /** Asks all servers for their status. Resolves to true if no scribe knows of anything that it lacks or must repair. */
   async poll(seconds: number): Promise<boolean> {
     const { access, workers } = this.#target;
-    const cluster = await this.#watch.poll({ access, workers, scribes: this.#scribes });
+    const cluster = asOf(Date.now(), await this.#watch.poll({ access, workers, scribes: this.#scribes }));
     this.#latest = { seconds, cluster };
     return shardsIn(cluster).every(({ scribes }) => scribes.every((it) => answered(it) && isWhole(it)));
   }

@@ -163,7 +163,7 @@ test("stress and bench work on an existing TLS cluster that loses its leader, an
     const load = ['--queue-depth', '4', '--seconds', '1', '--warmup-seconds', '0'];
     const measured = await operate(cluster, 'bench', ...load, '--details');
     assert.match(measured, /^Durable synthetic writes/m);
-    assert.match(measured, /^a quorum of .* MiB\/s .* MiB\/s$/m, 'the disks and the links were measured');
+    assert.match(measured, /^a on .* MiB\/s .* MiB\/s$/m, 'the disk and the link were measured');
     assert.match(measured, /^Limit +(?! |.*the lead has moved)/m);
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
     assert.match(plain.stderr, /BAD_CERTIFICATE: .*a certificate is required.*; give --tls/);
