@@ -50,7 +50,6 @@ function heatMap(report: TuneReport): Table {
     `${isSameLoad(point, choice.point) ? '→ ' : ''}${formatCount(point.throughput)}/s\n${formatMicros(point.latencyMicros[percentile])} (${formatCount(point.latencyMicros.count)})`;
   return {
     title: 'All loads',
-    isHalf: true,
     note: `Throughput, and below it the ${percentileName(goal)} with its number of samples. The stronger the colour, the more throughput. → is the choice.`,
     head: ['queue depth', ...batches.map(batchName)],
     rows: rows.map(({ queueDepth, cells }) => [

@@ -61,6 +61,7 @@ export function settingsTableOf(report: TuneReport): Table {
   const options = new Set(report.settings.flatMap(({ setting }) => setting?.option ?? []));
   return {
     title: 'Settings',
+    isHalf: true,
     head: ['setting', report.isRunning ? 'before' : 'default', 'best', 'throughput with other values'],
     rows: [...options].map((option) => [
       optionName(report, option),
