@@ -389,6 +389,12 @@ export class Cluster extends LocalCluster {
     this.#remove();
   }
 
+  /** Does what `end` can do without waiting, for a process that is exiting. A mounted lazy disk stays. */
+  abandon(): void {
+    for (const server of this.processes.values()) server.kill('SIGKILL');
+    if (this.#disk === null) this.#remove();
+  }
+
   protected async startRelays(): Promise<void> {
     for (const scribe of this.scribes) await this.startRelay(scribe);
     for (const { id, address, behind } of this.workers)

@@ -16,5 +16,5 @@ export function defaultScratchParent(): string {
 /** Creates a temporary directory. `remove` deletes the directory with its contents. */
 export function scratchDirectory(parent = defaultScratchParent()): { readonly path: string; remove(): void } {
   const path = mkdtempSync(join(parent, 'scriptorium-e2e-'));
-  return { path, remove: () => rmSync(path, { recursive: true, force: true }) };
+  return { path, remove: () => rmSync(path, { recursive: true, force: true, maxRetries: 3 }) };
 }

@@ -68,9 +68,9 @@ async function degradeDisks(cluster: Cluster, random: Random, condition: DiskCon
 }
 
 /** Runs an operator's command, with retries. An attempt may fail during an election, or on a busy machine. */
-async function command(cluster: Cluster, ...args: readonly string[]): Promise<void> {
+export async function command(cluster: Cluster, ...args: readonly string[]): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    const shardFlags = args[0] === 'members' ? [] : cluster.shardFlags;
+    const shardFlags = args[0] === 'members' || args[0] === 'archive' ? [] : cluster.shardFlags;
     const { code, stderr } = await scriptorium(...args, ...shardFlags, '--cluster', cluster.clusterFile);
     if (code === 0) return;
     if (attempt === ATTEMPTS) throw new Error(`scriptorium ${args.join(' ')}: ${stderr}`);

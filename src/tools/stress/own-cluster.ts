@@ -1,7 +1,6 @@
 /** The default target of a stress run: a local cluster that is started for the run, and suffers a series of faults. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setInterval as every } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../apps/logs/module.ts';
@@ -16,6 +15,7 @@ import { scratchDirectory } from '../cluster/scratch.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { FaultyStore } from './archive/faulty-store.ts';
 import { checkRestore } from './archive/restore.ts';
+import { ArchiveUnderLoad } from './archive/under-load.ts';
 import { Clocks } from './clocks.ts';
 import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, untilCaughtUp } from './faults.ts';
 import { checkVoters } from './host-faults.ts';
@@ -82,22 +82,6 @@ function snapshotLogMibOf({ hasRecords, shards = 1 }: OwnClusterOptions, hasArch
 }
 
 export const LOGS_AND_STORE = { module: new URL('records/machine.js', import.meta.url) };
-const PRUNE_MILLIS = 10_000;
-
-/** Prunes the archive at intervals. The returned function stops that, and resolves when nothing is being deleted. */
-function keepPruning(store: FaultyStore, { clusterId, shards }: Cluster): () => Promise<void> {
-  const stopping = new AbortController();
-  const loop = async (): Promise<void> => {
-    // A round can fail on an object that a fault has damaged. A later round starts from a newer snapshot.
-    for await (const _ of every(PRUNE_MILLIS, null, { signal: stopping.signal }))
-      for (const shard of shards) await store.prune(clusterId, shard).catch(() => {});
-  };
-  const ended = loop().catch(() => {}); // The loop rejects only when it is stopped.
-  return () => {
-    stopping.abort();
-    return ended;
-  };
-}
 
 /** Returns the server options for the run's cluster. A cluster restored from its archive uses them too. */
 function serverOptions(options: OwnClusterOptions, { nodeFlags }: Clocks) {
@@ -149,18 +133,16 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
     const settings = { allowBuffered: true, ...timing, ...archived, ...snapshots, flushing: flushingOf(options) };
     return await NodeCluster.startNodes({ ...common, machineSettings: machine?.settings, settings });
   }
-  // With tiering, nearly all data blobs soon leave the scribes, so their copies of the records could not be verified.
-  const hasTiering = archive !== null && !hasRecords;
+  // With these flags for an archive, nearly all data blobs soon become cold.
   return await Cluster.start({
     ...servers,
     ...common,
     relayed: 'all',
     tls: hasCertificates,
-    scribeFlags: [...servers.scribeFlags, ...(hasTiering ? ['--max-local-mib', '1'] : [])],
+    scribeFlags: [...servers.scribeFlags, ...(archive === null ? [] : ['--max-local-mib', '1'])],
     workerFlags: [
       ...servers.workerFlags,
-      ...(archive === null ? [] : ['--archive', archive]),
-      ...(hasTiering ? ['--archive-tiering', 'on'] : []),
+      ...(archive === null ? [] : ['--archive', archive, '--archive-tiering', 'on']),
       ...(snapshotLogMib === undefined ? [] : ['--snapshot-log-mib', String(snapshotLogMib)]),
     ],
   });
@@ -172,14 +154,22 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   const clocks = new Clocks(scratch.path);
   const store = new FaultyStore(scratch.path);
   const hasArchive = options.faults.some((name) => ARCHIVE_FAULTS.includes(name));
-  const cluster = await startCluster(options, clocks, hasArchive ? store.url : null).catch((cause: Error) => {
+  const firstArchive = hasArchive && !options.hasRecords ? store.url : null;
+  const cluster = await startCluster(options, clocks, firstArchive).catch((cause: Error) => {
     scratch.remove();
     throw new ScriptoriumError('IO_ERROR', `the cluster did not start: ${cause.message}`, { cause });
   });
   const { tls } = cluster;
   const { security, release } = await openSecurity(tls);
   let answered = 0;
-  const stopPruning = hasArchive && options.hasRecords ? keepPruning(store, cluster) : async () => {};
+  const access = { ...ANYBODY, security };
+  const archive = hasArchive && options.hasRecords ? new ArchiveUnderLoad(cluster, store, access) : null;
+  // A second Ctrl+C ends the process at once, and must not leave gigabytes behind.
+  const abandon = (): void => {
+    cluster.abandon();
+    scratch.remove();
+  };
+  process.once('exit', abandon);
   return {
     clusterFlags: ['--cluster', cluster.clusterFile],
     workers: cluster.workers.map(({ address }) => address),
@@ -191,7 +181,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       throughApplications: (shard) => applicationClient(cluster.httpAddresses, () => answered++, shard),
       stats: () => ({ 'calls answered through the applications': answered }),
     }),
-    access: { ...ANYBODY, security },
+    access,
+    isArchiveBehind: () => archive?.isBehind === true,
     tls,
     withoutRelay: (address) => cluster.scribes.find((scribe) => scribe.address === address)?.behind ?? address,
     isStoreShared: options.hasRecords === true,
@@ -199,8 +190,10 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     prefix: '',
     faults: {
       names: options.faults,
+      lastInRound: archive === null ? [] : ARCHIVE_FAULTS,
       hasLongOutages: cluster.shards.length > 1,
       async inject(name, earlier) {
+        await archive?.turn(ARCHIVE_FAULTS.includes(name));
         const random = new Random(options.seed + earlier.length + 1);
         // A fault that aims at a leader, a snapshot or an archive takes those of one shard.
         if (cluster.shards.length > 1) cluster.shard = random.pick(cluster.shards);
@@ -211,11 +204,16 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     },
     ...(hasArchive && {
       async restore(check) {
-        await stopPruning();
+        await archive?.turn(true);
+        await archive?.stopWatching();
         const servers = { ...serverOptions(options, clocks), machine: cluster.options.machine! };
         return await checkRestore(cluster, store, servers, check);
       },
     }),
-    end: () => cluster.end().finally(stopPruning).finally(release).finally(scratch.remove),
+    async end() {
+      await archive?.stopWatching();
+      process.off('exit', abandon);
+      await cluster.end().finally(release).finally(scratch.remove);
+    },
   };
 }

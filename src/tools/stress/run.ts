@@ -309,7 +309,7 @@ class Stress {
     timeline.forgetGap();
     let checked = Promise.resolve();
     while (!this.#schedule.isOver(nowSeconds) && signal?.aborted !== true && this.#verdict === 'valid') {
-      const name = this.#schedule.begin(timeline.seconds);
+      const name = this.#schedule.begin(timeline.seconds, faults?.lastInRound);
       const fault = faults && name ? await this.#suffer(faults, name) : await this.#watch();
       this.#schedule.end(timeline.seconds);
       this.#step = 'the load';

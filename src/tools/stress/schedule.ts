@@ -73,7 +73,7 @@ export class Schedule {
   }
 
   /** Chooses the next fault. Returns null if no fault fits into the time that is left. */
-  begin(nowSeconds: number): FaultName | null {
+  begin(nowSeconds: number, lastInRound: readonly FaultName[] = []): FaultName | null {
     const lastSeconds = this.seconds + OVERTIME_SECONDS;
     const endsInTime = (name: FaultName): boolean => {
       const isUntried = name in this.#typical && !this.#tookSeconds.has(name);
@@ -89,7 +89,8 @@ export class Schedule {
       this.#round += 1;
     }
     const fitting = this.#left.filter(fits);
-    const name = fitting[this.#random.integer(0, fitting.length)]!;
+    const early = fitting.filter((name) => !lastInRound.includes(name));
+    const name = this.#random.pick(early.length > 0 ? early : fitting);
     this.#left.splice(this.#left.indexOf(name), 1);
     this.#begun.add(name);
     this.#current = { name, startSeconds: nowSeconds };

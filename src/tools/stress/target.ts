@@ -54,6 +54,8 @@ export const callerOf = async (servers: Servers, number: number): Promise<Caller
 export interface TargetFaults {
   /** The faults of one round. */
   readonly names: readonly FaultName[];
+  /** In each round, these faults come after all others. */
+  readonly lastInRound?: readonly FaultName[];
   /** The rough duration of each fault that takes much longer here than on a local cluster. */
   readonly typicalSeconds?: { readonly [name in FaultName]?: number };
   /** True if a recovery may take over a minute: hosts reboot, or all workers of many shards start on one host. */
@@ -71,6 +73,8 @@ export interface Target extends Servers {
   readonly shards?: readonly number[];
   /** True if the key-value store shares its state machine with the named logs (records/machine.ts). */
   readonly isStoreShared?: boolean;
+  /** Returns true while the load of records must slow down for the archive. */
+  isArchiveBehind?(): boolean;
   /** A string that every key written by the run contains. Other users of the cluster must not have it in their keys. */
   readonly prefix: string;
   /** Absent if the run injects no faults, and only watches for outages. */

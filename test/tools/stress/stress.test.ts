@@ -32,7 +32,8 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
   const args = [...SHORT_RUN, ...LIGHT_LOAD, '--dir', scratch, '--faults', 'kill-all,partition', '--out-dir', out];
-  const stdout = await succeed('stress', ...args);
+  const hasScribe = () => readdirSync(scratch).find((name) => existsSync(join(scratch, name, 'a')));
+  const [stdout] = await Promise.all([succeed('stress', ...args), until('a scribe in --dir', hasScribe)]);
   assert.match(
     stdout,
     /kill-all: all servers.*\nVerdict +✓ Valid.* with\s+2\s+faults.*shared\s+by\s+3\s+scribes.*\nvalid\n$/s,
@@ -59,7 +60,6 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
   assert.ok(timeline.figures['records: acknowledged'] > 0);
   assert.ok(timeline.figures['records: verified on every scribe'] >= timeline.figures['records: acknowledged']);
-  assert.ok(text('logs/a.log').includes(scratch), 'the scribes keep their data in --dir');
   assert.deepEqual(readdirSync(scratch), ['results']);
 });
 

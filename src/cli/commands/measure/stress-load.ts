@@ -17,9 +17,9 @@ const DEFAULT_QUEUE_DEPTH = 256;
 const MAX_QUEUED_BYTES = 1024 ** 3;
 /**
  * The disk space of a temporary cluster, in multiples of one scribe's space. A fourth scribe may join. An archive needs
- * room for itself, and for a copied or a restored cluster.
+ * room for itself, and for a copied or a restored cluster. The margin is for other programs.
  */
-const SHARES = { scribes: 4, archive: 4 };
+const SHARES = { scribes: 4, margin: 1, archive: 4 };
 
 export const recordOptions = {
   rate: integer({
@@ -83,6 +83,6 @@ export async function ownDiskOf({ dir }: RecordSettings, faults: readonly FaultN
   const path = resolve(dir ?? defaultScratchParent());
   await (await makeScratchDirectory(path)).remove();
   const hasArchive = faults.some((name) => ARCHIVE_FAULTS.includes(name));
-  const scribes = SHARES.scribes + (hasArchive ? SHARES.archive : 0);
+  const scribes = SHARES.scribes + SHARES.margin + (hasArchive ? SHARES.archive : 0);
   return { path, name: `--dir ${path}`, freeBytes: (await freeBytes(path)) ?? 0, scribes };
 }

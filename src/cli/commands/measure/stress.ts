@@ -265,7 +265,7 @@ async function workloadsOf(
   if (machine !== null) return [(context) => openMachine(machine, context)];
   if (named.length > 0) return await loadLogWorkloads(named);
   if (settings.workloads.length > 0 && !settings.workloads.includes('store')) return [];
-  return [isLoaded ? openPacedStore : openStore];
+  return [isLoaded || settings.shards > 1 ? openPacedStore : openStore];
 }
 
 /** Returns the faults of a temporary cluster. */

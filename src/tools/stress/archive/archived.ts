@@ -12,7 +12,10 @@ export const leaderStatus = (cluster: Cluster): Promise<WorkerStatus> =>
 
 /** Resolves when the leader reports that the archive holds all entries up to `index`. */
 export async function archivedThrough(cluster: Cluster, index: Index): Promise<void> {
-  await until(`the archive to have entry ${index}`, async () =>
-    (archiveStats(await askLeader(cluster))?.progress?.index ?? 0) >= index ? true : undefined,
-  );
+  // The time limit applies to each step, because a load can leave the archive far behind.
+  for (let reached = 0; reached < index; )
+    reached = await until(`the archive to have entry ${index}`, async () => {
+      const now = archiveStats(await askLeader(cluster))?.progress?.index ?? 0;
+      return now > reached ? now : undefined;
+    });
 }

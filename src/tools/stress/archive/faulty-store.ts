@@ -12,6 +12,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { sum } from '../../../base/statistics.ts';
@@ -59,18 +60,35 @@ const isRepaired = (victim: Victim): boolean => existsSync(victim.path) && !isSt
 
 export class FaultyStore {
   /** The path that the cluster uses. It is a symbolic link, so that the store can vanish and return atomically. */
-  readonly url: string;
-  readonly #folder: string;
+  url!: string;
+  #folder!: string;
+  readonly #directory: string;
+  #generation = 0;
   /** The objects whose damage this class does not undo. */
   #forGood: Victim[] = [];
-  /** The counts of the damaged objects that `prune` has taken out of `#forGood`. */
+  /** The counts of the damaged objects that are no longer in `#forGood`. */
   readonly #earlier = { damaged: 0, repaired: 0 };
   /** Keeps `prune` from deleting the objects that a fault is working on. */
   readonly #turn = new Semaphore(1);
 
   constructor(directory: string) {
-    this.url = join(directory, 'archive');
-    this.#folder = join(directory, 'store');
+    this.#directory = directory;
+    this.#create();
+  }
+
+  /** Deletes the store, and makes an empty one with another URL. */
+  async renew(): Promise<void> {
+    this.#earlier.repaired += this.#forget(isRepaired);
+    this.#forget(() => true);
+    this.#leadTo('/dev/null');
+    await rm(this.#folder, { recursive: true, maxRetries: 5 });
+    this.#create();
+  }
+
+  #create(): void {
+    this.#generation += 1;
+    this.url = join(this.#directory, `archive-${this.#generation}`);
+    this.#folder = join(this.#directory, `store-${this.#generation}`);
     mkdirSync(this.#folder);
     this.#leadTo(this.#folder);
   }

@@ -41,6 +41,12 @@ async function readBlocks(peer: Peer, range: BlockRange): Promise<Piece> {
   return pieceIn((await ask(pooled, { kind: 'readBlob', ...range }, 'blobPiece')).piece, range.blocks);
 }
 
+/** Like `Promise.all`, but rejects with the first error in the list. So a repeated read names the same lost data blob. */
+async function inOrder<T>(reads: readonly Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(reads);
+  return await Promise.all(reads);
+}
+
 export class Copies {
   readonly #servers: Servers;
   readonly #peers: Peers;
@@ -66,7 +72,7 @@ export class Copies {
     const spans = spansOf(extents.map((extent) => ({ ...extent, length: extent.bytes, extent })));
     this.#scribes ??= this.#findScribes();
     const contents = await this.#scribes
-      .then((scribes) => Promise.all(spans.map((span) => this.#readFromAll(scribes, span))))
+      .then((scribes) => inOrder(spans.map((span) => this.#readFromAll(scribes, span))))
       .catch((error: unknown) => {
         this.forgetScribes();
         throw error;

@@ -49,6 +49,6 @@ export const neededBytesPerScribe = (options: Pick<RecordOptions, 'blockSizes' |
 export const maxRateOf = (options: RecordOptions): number =>
   Math.floor(options.bytesPerScribe / STORED_SECONDS / meanRecordBytesOf(options));
 
-/** Returns how many bytes of records may await their checks before the writers must wait. */
+/** Returns how many bytes of records may await their checks before appends are left out. */
 export const maxBacklogBytesOf = ({ bytesPerScribe }: RecordOptions): number =>
   Math.min(MAX_BACKLOG_BYTES, 0.75 * (bytesPerScribe - FIXED_BYTES));

@@ -4,11 +4,11 @@
  *
  * A run can write more than the disks hold, so the records cannot all wait for a check at the end. A verifier follows
  * each log, reads every scribe's copy, and only then trims the log (verifier.ts, copies.ts). expected-log.ts knows what
- * the verifier must find. If the verifiers fall too far behind, the writers wait, which bounds memory and disk space.
+ * the verifier must find. If the verifiers fall too far behind, appends are left out, which bounds memory and disk space.
  *
- * Records that are all trimmed in order would free whole data blobs, and never be compacted. So each shard has two logs
- * for each block size, and a small share of the appends goes to the long-lived log. Those records are left behind in
- * nearly empty data blobs, from which the leader must move them.
+ * Records that are all trimmed in order would free whole data blobs, and never be compacted. So a small share of the
+ * appends goes to long-lived logs. Those records are left behind in nearly empty data blobs, from which the leader must
+ * move them. A few appends go to permanent logs, so that the last check finds records of every age.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -39,13 +39,14 @@ import { Verifier } from './verifier.ts';
 
 export interface RecordContext extends Pick<WorkloadContext, 'fail'> {
   /** The state machine of each shard must have named logs. The certificate, if any, must be an admin's. */
-  readonly target: Servers & Pick<Target, 'shards' | 'prefix'>;
+  readonly target: Servers & Pick<Target, 'shards' | 'prefix' | 'isArchiveBehind'>;
   readonly observe: (call: Call, shard: number) => void;
   readonly note?: (text: string) => void;
 }
 
 /** One append in this many goes to a long-lived log. */
 const LONG_LIVED_PERIOD = 16;
+const LIFETIMES = ['short-lived', 'long-lived', 'permanent'] as const;
 const SHORT_LIVED_BYTES = 256 * 1024;
 const MEASUREMENT = { warmupSeconds: 3, seconds: 3 };
 /** Without a given rate, the load runs at this share of the measured maximum. */
@@ -55,6 +56,10 @@ const REST_MILLIS = 500;
 const POLL_MILLIS = 50;
 /** A wait fails after this long without progress. A scribe may pause its repairs for a minute. */
 const PATIENCE_MILLIS = 120_000;
+/** After a recovery, appends that are later than this are left out. They would be charged to the next fault. */
+const OVERDUE_MILLIS = 1000;
+/** The report has a doubt if more than this share of the appends was left out. */
+const NOTABLE_SHARE = 0.1;
 const ANSWERED = { kind: 'answered', result: null } as const;
 
 interface LoadedLog {
@@ -63,6 +68,12 @@ interface LoadedLog {
   readonly verifier: Verifier;
   /** When the verifier began its last successful round. */
   verifiedAtMillis: number;
+}
+
+/** Permanent appends get ever rarer, so that a billion rounds have only a thousand. */
+function lifetimeOf(round: number): (typeof LIFETIMES)[number] {
+  if (Math.round(Math.cbrt(round)) ** 3 === round) return 'permanent';
+  return round % LONG_LIVED_PERIOD === 0 ? 'long-lived' : 'short-lived';
 }
 
 /** Connects to all shards. Without a rate, it also measures the maximum, which takes some seconds. */
@@ -82,7 +93,7 @@ class RecordWorkload implements Workload {
   readonly #context: RecordContext;
   readonly #clients: Client[] = [];
   readonly #copies: Copies[] = [];
-  /** A short-lived and then a long-lived log, for each shard and block size. */
+  /** A log for each shard, block size and lifetime, sorted in that way. */
   readonly #logs: LoadedLog[] = [];
   /** Stops the writers, and the verifiers and readers that follow them. */
   readonly #stopping = new AbortController();
@@ -95,9 +106,10 @@ class RecordWorkload implements Workload {
   #startMillis = Number.POSITIVE_INFINITY;
   #appendsInFlight = 0;
   #acknowledgedRecords = 0;
-  /** While the writers wait for the verifiers: resolves when they may go on. */
-  #heldBack: Promise<void> | null = null;
-  #heldBackMillis = 0;
+  #dueRecords = 0;
+  /** The appends that were due before this time are left out. */
+  #overdueBeforeMillis = 0;
+  readonly #leftOut = { overdue: 0, verification: 0, archive: 0 };
 
   constructor(options: RecordOptions, context: RecordContext) {
     this.#options = options;
@@ -134,6 +146,7 @@ class RecordWorkload implements Workload {
       () => 'an acknowledged record',
       () => this.#acknowledgedRecords > before,
     );
+    this.#overdueBeforeMillis = performance.now() - OVERDUE_MILLIS;
   }
 
   async closePhase(): Promise<void> {
@@ -173,8 +186,23 @@ class RecordWorkload implements Workload {
       'records: acknowledged': this.#acknowledgedRecords,
       'records: verified on every scribe': this.#total(({ verified }) => verified.index - 1),
       'records: verified after compaction, at least': this.#total(({ compactedRecords }) => compactedRecords),
-      'records: milliseconds held back for verification': Math.round(this.#heldBackMillis),
+      'records: left out, overdue after a fault': this.#leftOut.overdue,
+      'records: left out for the verification': this.#leftOut.verification,
+      'records: left out for the archive': this.#leftOut.archive,
     };
+  }
+
+  doubts(): string[] {
+    const { overdue, verification, archive } = this.#leftOut;
+    const share = (overdue + verification + archive) / this.#dueRecords;
+    const most = Math.max(overdue, verification, archive);
+    const slowest = most === overdue ? 'cluster' : most === archive ? 'archive' : 'verification';
+    return [
+      share > NOTABLE_SHARE &&
+        `${Math.round(100 * share)} % of the planned records were left out, mostly because the ${slowest} fell behind.`,
+      this.#rate < SHARE_OF_MAXIMUM * (this.#maximumRate ?? 0) &&
+        'The free disk space kept the load below half of the maximum.',
+    ].filter((doubt) => doubt !== false);
   }
 
   async close(): Promise<void> {
@@ -193,13 +221,18 @@ class RecordWorkload implements Workload {
     const writers = new NamedLogs(client);
     const roundBytes = sum(blockSizes.map((size) => size * batchOf(size)));
     for (const blockSize of blockSizes)
-      for (const isLong of [false, true]) {
+      for (const lifetime of LIFETIMES) {
         const number = this.#logs.length;
-        const name = `${target.prefix}records-${number}-of-${blockSize}-bytes-in-shard-${shard}`;
+        const name = `${target.prefix}${lifetime}-${number}-of-${blockSize}-bytes-in-shard-${shard}`;
         const batch = batchOf(blockSize);
         // Each log has a seed of its own, so that a record in the wrong log is noticed.
         const expected = new ExpectedLog(name, batch, { seed: seed + number, blockSize, compressibility });
-        const keptBytes = isLong ? (longLivedBytes * batch * blockSize) / roundBytes : SHORT_LIVED_BYTES;
+        const isLong = lifetime !== 'short-lived';
+        const keptBytes = {
+          'short-lived': SHORT_LIVED_BYTES,
+          'long-lived': (longLivedBytes * batch * blockSize) / roundBytes,
+          permanent: Number.POSITIVE_INFINITY,
+        }[lifetime];
         const verifier = new Verifier(expected, { isLong, keptBytes }, client, copies);
         this.#logs.push({ shard, writer: writers.log(name), verifier, verifiedAtMillis: 0 });
       }
@@ -241,13 +274,19 @@ class RecordWorkload implements Workload {
   }
 
   async #append(number: number, startMillis: number): Promise<void> {
-    const pairs = this.#logs.length / 2;
-    const isLong = Math.floor(number / pairs) % LONG_LIVED_PERIOD === 0;
-    const { shard, writer, verifier } = this.#logs[2 * (number % pairs) + Number(isLong)]!;
-    if (number % pairs === 0 && this.#heldBack === null && this.#isBacklogFull) this.#heldBack = this.#holdBack();
-    if (this.#heldBack !== null) await this.#heldBack;
-    if (this.#stopping.signal.aborted) throw new ScriptoriumError('CLOSED', 'the load has ended');
+    const appendsInRound = this.#logs.length / LIFETIMES.length;
+    const lifetime = LIFETIMES.indexOf(lifetimeOf(Math.floor(number / appendsInRound)));
+    const { shard, writer, verifier } = this.#logs[LIFETIMES.length * (number % appendsInRound) + lifetime]!;
     const { expected } = verifier;
+    if (this.#stopping.signal.aborted) throw new ScriptoriumError('CLOSED', 'the load has ended');
+    const isReported = startMillis >= this.#startMillis;
+    const obstacle = this.#whyLeftOut(verifier, startMillis);
+    if (isReported) this.#dueRecords += expected.batch;
+    if (obstacle !== null) {
+      if (!isReported) throw new ScriptoriumError('OVERLOADED', 'the verification is too far behind');
+      this.#leftOut[obstacle] += expected.batch;
+      return;
+    }
     const { sequence, records } = expected.begin();
     this.#appendsInFlight += 1;
     const answer = await writer.appendBatch(records).catch((error: unknown) => error);
@@ -263,7 +302,7 @@ class RecordWorkload implements Workload {
         records: records.length,
         bytes,
       };
-      if (startMillis >= this.#startMillis) this.#context.observe(call, shard);
+      if (isReported) this.#context.observe(call, shard);
     } catch (error) {
       // The load generator would drop the error of an append that ends after the load.
       this.#fail(error as Error);
@@ -284,16 +323,10 @@ class RecordWorkload implements Workload {
     return { kind, why: answer.code };
   }
 
-  get #isBacklogFull(): boolean {
-    return this.#total(({ backlogBytes }) => backlogBytes) > maxBacklogBytesOf(this.#options);
-  }
-
-  async #holdBack(): Promise<void> {
-    const sinceMillis = performance.now();
-    do await pause(POLL_MILLIS);
-    while (this.#isBacklogFull && !this.#stopping.signal.aborted);
-    this.#heldBackMillis += performance.now() - sinceMillis;
-    this.#heldBack = null;
+  #whyLeftOut({ isLongLived }: Verifier, dueMillis: number): 'overdue' | 'verification' | 'archive' | null {
+    if (dueMillis < this.#overdueBeforeMillis) return 'overdue';
+    if (!isLongLived && this.#context.target.isArchiveBehind?.() === true) return 'archive';
+    return this.#total(({ backlogBytes }) => backlogBytes) > maxBacklogBytesOf(this.#options) ? 'verification' : null;
   }
 
   #total(countOf: (verifier: Verifier) => number): number {
