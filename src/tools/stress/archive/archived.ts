@@ -5,6 +5,9 @@ import { archiveStats } from '../../../ops/archive/service/status.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { until } from '../../cluster/until.ts';
 
+/** After damage, the archive may have to resume at a new snapshot, which gives way to the clients. */
+const STEP_MILLIS = 300_000;
+
 const askLeader = async (cluster: Cluster) => await cluster.workerStatus((await cluster.leader()).id);
 
 export const leaderStatus = (cluster: Cluster): Promise<WorkerStatus> =>
@@ -14,8 +17,12 @@ export const leaderStatus = (cluster: Cluster): Promise<WorkerStatus> =>
 export async function archivedThrough(cluster: Cluster, index: Index): Promise<void> {
   // The time limit applies to each step, because a load can leave the archive far behind.
   for (let reached = 0; reached < index; )
-    reached = await until(`the archive to have entry ${index}`, async () => {
-      const now = archiveStats(await askLeader(cluster))?.progress?.index ?? 0;
-      return now > reached ? now : undefined;
-    });
+    reached = await until(
+      `the archive to have entry ${index}`,
+      async () => {
+        const now = archiveStats(await askLeader(cluster))?.progress?.index ?? 0;
+        return now > reached ? now : undefined;
+      },
+      STEP_MILLIS,
+    );
 }

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { sum } from '../../../base/statistics.ts';
 import { Archive } from '../../../ops/archive/archive.ts';
-import { FOLDERS } from '../../../ops/archive/format/names.ts';
+import { FOLDERS, parseSegmentKey } from '../../../ops/archive/format/names.ts';
 import { prune } from '../../../ops/archive/prune.ts';
 import { openStore } from '../../../ops/archive/store/open.ts';
 import { UNFINISHED } from '../../../ops/archive/store/store.ts';
@@ -153,7 +153,8 @@ export class FaultyStore {
     };
     const recent = (kind: keyof typeof RECENT): string[] => this.#recent(join(prefix, FOLDERS[kind]), RECENT[kind]);
     await until('an archived piece of the log', () => recent('segments')[0]);
-    const ofSnapshot = recent(random.pick(['snapshots', 'parts'] as const));
+    const kind = random.pick(['snapshots', 'parts'] as const);
+    const ofSnapshot = this.#hasOlderStart(prefix) ? recent(kind) : [];
     this.#forGood.push(
       ...[random.pick(recent('segments')), ...ofSnapshot].map(hurt).map(({ path, after }) => ({ path, after })),
     );
@@ -164,6 +165,13 @@ export class FaultyStore {
     for (const { path, before } of dataBlobs.filter(isStillDamaged)) this.#replace(path, before);
     const what = `a piece of the log${ofSnapshot.length > 0 ? ' and of a snapshot' : ''} ${fault}`;
     return dataBlobs.length === 0 ? what : `${what}; so were ${dataBlobs.length} data blobs, for ${time}`;
+  }
+
+  /** Returns false if the archive begins at its newest snapshot. Damage to that snapshot would destroy all of it. */
+  #hasOlderStart(prefix: string): boolean {
+    const [oldest] = readdirSync(join(this.#folder, prefix, FOLDERS.segments)).sort();
+    const beginsAtFirstEntry = parseSegmentKey(FOLDERS.segments + oldest)?.firstIndex === 1;
+    return beginsAtFirstEntry || this.#recent(join(prefix, FOLDERS.snapshots), 2).length === 2;
   }
 
   #recent(name: string, count: number): string[] {
