@@ -37,7 +37,7 @@ import {
 } from './plan.ts';
 import { Verifier } from './verifier.ts';
 
-export interface RecordContext extends Pick<WorkloadContext, 'fail'> {
+interface RecordContext extends Pick<WorkloadContext, 'fail'> {
   /** The state machine of each shard must have named logs. The certificate, if any, must be an admin's. */
   readonly target: Servers & Pick<Target, 'shards' | 'prefix' | 'isArchiveBehind'>;
   readonly observe: (call: Call, shard: number) => void;
