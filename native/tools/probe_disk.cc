@@ -3,9 +3,11 @@
 
 #include <algorithm>
 #include <chrono>
+#include <numeric>
 #include <random>
 
 #include "base/aligned_buffer.h"
+#include "base/little_endian.h"
 #include "format/segment.h"
 #include "write/write_mode.h"
 
@@ -33,6 +35,29 @@ bool HasTimedOut(Clock::time_point start, uint64_t millis) {
   return millis > 0 && MicrosBetween(start, Clock::now()) > millis * 1e3;
 }
 
+// The bytes that the probe writes. A disk that compresses would look too fast with a regular pattern, and a disk that
+// deduplicates would look too fast with repeated blocks. New random bytes for each write would slow the probe down. So
+// the bytes are drawn once, and each write stamps every 4 KiB with a number that is never used again.
+class ProbeContent {
+ public:
+  ProbeContent() {
+    std::mt19937_64 random(Clock::now().time_since_epoch().count());
+    for (size_t at = 0; at < bytes_.size(); at += sizeof(uint64_t)) Store<uint64_t>(bytes_.data() + at, random());
+  }
+
+  // Returns `size` new bytes. A buffer must not change while it is written, so each write in flight has its own `slot`.
+  const uint8_t* Next(uint32_t slot, size_t size) {
+    uint8_t* const bytes = bytes_.data() + size_t{slot} * kSizes[3];
+    for (size_t at = 0; at < size; at += kSizes[0]) Store(bytes + at, ++stamp_);
+    return bytes;
+  }
+
+ private:
+  static_assert(kSizes[3] % kMaxAlignment == 0);
+  AlignedBuffer bytes_{size_t{kDepths[3]} * kSizes[3], kMaxAlignment};
+  uint64_t stamp_ = 0;
+};
+
 struct Scratch {
   File& file;
   uint32_t alignment;
@@ -42,7 +67,7 @@ struct Scratch {
 };
 
 // Runs the measurement that the mode, depth and size in `row` describe, and stores the results in `row`.
-void Measure(FileSystem& files, const Scratch& scratch, const uint8_t* bytes, ProbeLength length, ProbedWrites* row) {
+void Measure(FileSystem& files, const Scratch& scratch, ProbeContent& content, ProbeLength length, ProbedWrites* row) {
   uint32_t writes = length.writes;
   Result<std::unique_ptr<WriteQueue>> queue = files.OpenQueue(row->mode, row->in_flight);
   if (!queue.ok()) {
@@ -50,11 +75,17 @@ void Measure(FileSystem& files, const Scratch& scratch, const uint8_t* bytes, Pr
     return;
   }
   std::vector<Clock::time_point> submitted(writes);
+  std::vector<uint32_t> slots(writes);
+  std::vector<uint32_t> free_slots(row->in_flight);
+  std::iota(free_slots.begin(), free_slots.end(), 0u);
   std::vector<double> micros;
   std::vector<Completion> completions;
   const Clock::time_point start = Clock::now();
   for (uint32_t next = 0; micros.size() < writes;) {
-    for (; next < writes && next - micros.size() < row->in_flight; ++next) {
+    for (; next < writes && !free_slots.empty(); ++next) {
+      slots[next] = free_slots.back();
+      free_slots.pop_back();
+      const uint8_t* const bytes = content.Next(slots[next], row->bytes);
       submitted[next] = Clock::now();
       const uint64_t offset = uint64_t{next} * row->bytes % scratch.filled;
       queue.value()->Submit(scratch.file, bytes, row->bytes, offset, scratch.alignment, next);
@@ -64,6 +95,7 @@ void Measure(FileSystem& files, const Scratch& scratch, const uint8_t* bytes, Pr
     const Clock::time_point now = Clock::now();
     for (const Completion& completion : completions) {
       if (!completion.status.ok()) row->status = completion.status;
+      free_slots.push_back(slots[completion.tag]);
       micros.push_back(MicrosBetween(submitted[completion.tag], now));
     }
     if (next >= kMinWrites && HasTimedOut(start, length.millis)) writes = next;
@@ -76,13 +108,14 @@ void Measure(FileSystem& files, const Scratch& scratch, const uint8_t* bytes, Pr
 }
 
 // Writes the scratch file in pieces of `chunk` bytes, until it is full or `millis` milliseconds have passed.
-Status Fill(Scratch& scratch, const uint8_t* bytes, size_t chunk, uint64_t millis) {
+Status Fill(Scratch& scratch, ProbeContent& content, size_t chunk, uint64_t millis) {
   if (Status status = scratch.file.Allocate(kScratchBytes); !status.ok()) return status;
   const Clock::time_point start = Clock::now();
   // Even on a slow disk, fill enough for the deepest queue, so that writes in flight never overlap.
   const uint64_t min = kDepths[3] * chunk;
   for (; scratch.filled < kScratchBytes && (scratch.filled < min || !HasTimedOut(start, millis));
        scratch.filled += chunk) {
+    const uint8_t* const bytes = content.Next(0, chunk);
     if (Status status = WriteFully(scratch.file, bytes, chunk, scratch.filled, scratch.alignment); !status.ok())
       return status;
   }
@@ -101,12 +134,8 @@ Result<DiskProbe> ProbeDisk(FileSystem& files, const std::string& directory, Pro
       files.Open(JoinPath(directory, kPrepareName), OpenMode::kCreateOrReplace, volume.value().direct);
   if (!file.ok()) return file.status();
   Scratch scratch{*file.value(), alignment};
-  AlignedBuffer bytes(std::max(kSizes[3], alignment), kMaxAlignment);
-  // Write random bytes. A disk that compresses data would look too fast with a regular pattern.
-  std::generate_n(bytes.data(), bytes.size(),
-                  [random = std::minstd_rand()]() mutable { return static_cast<uint8_t>(random() >> 8); });
-  if (Status status = Fill(scratch, bytes.data(), kSizes[3], kFillMeasurements * length.millis); !status.ok())
-    return status;
+  ProbeContent content;
+  if (Status status = Fill(scratch, content, kSizes[3], kFillMeasurements * length.millis); !status.ok()) return status;
   DiskProbe probe{volume.value(), {}};
   for (const uint32_t size : kSizes) {
     for (const WriteMode mode : {WriteMode::kSync, WriteMode::kDataSync, WriteMode::kRing}) {
@@ -114,7 +143,7 @@ Result<DiskProbe> ProbeDisk(FileSystem& files, const std::string& directory, Pro
         if (depth > 1 && mode != WriteMode::kRing) continue;
         ProbedWrites row{mode, depth, std::max(size, alignment), 0, 0, 0, CheckSynced(volume.value(), mode)};
         const uint64_t times = size == kSizes[3] && depth >= kDepths[2] ? kBandwidthMeasurements : 1;
-        if (row.status.ok()) Measure(files, scratch, bytes.data(), {length.writes, times * length.millis}, &row);
+        if (row.status.ok()) Measure(files, scratch, content, {length.writes, times * length.millis}, &row);
         probe.rows.push_back(row);
       }
     }
