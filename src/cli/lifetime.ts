@@ -76,7 +76,7 @@ export async function orStop<T>(needed: Promise<T>, stop: () => Promise<void>): 
 export function outliveTerminal(): void {
   process.on('SIGHUP', () => {});
   process.stdout.removeAllListeners('error').on('error', () => {});
-  // At its exit, Node.js restores the settings of each terminal that it still has open, and aborts if that fails.
+  // Node.js 20 has aborted at the end of such a run, which hid the exit code. So release what is no longer needed.
   const terminals = [0, 1, 2].filter((descriptor) => isatty(descriptor));
   process.once('exit', () => {
     for (const descriptor of terminals) if (!isatty(descriptor)) closeSync(descriptor);

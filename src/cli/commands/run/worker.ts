@@ -38,7 +38,16 @@ import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
-import { address, badOption, filePath, identifier, integer, jsonText, type Settings, toggle } from '../../options/options.ts';
+import {
+  address,
+  badOption,
+  filePath,
+  identifier,
+  integer,
+  jsonText,
+  type Settings,
+  toggle,
+} from '../../options/options.ts';
 import { peerCount } from '../../options/peer-options.ts';
 import { loadServed, serveOption } from '../../options/serve.ts';
 import {
