@@ -153,7 +153,7 @@ function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSat
 function fullProcessors(step: Measured, process: Utilization): Limit[] {
   if (!isContended(step, process)) return [];
   const { busy } = process.processors;
-  return [limit('processors', `those of ${process.host} were ${formatShare(busy)} busy, and threads queued for them`)];
+  return [limit('processors', `${process.host} was ${formatShare(busy)} busy, and threads waited for a processor`)];
 }
 
 /** Returns a limit for each disk or link that carried about as many bytes per second as it can. */

@@ -139,8 +139,8 @@ function verdictOf(run: BenchRun): Tile {
   return { label, value: '✓ No errors', note: `${formatCounted(writes, 'write')} acknowledged`, health: 'good' };
 }
 
-export const limitTile = ({ what, remedy }: Limit, label = 'The limit'): Tile =>
-  phraseTile(label, what, remedy === '' ? '' : `What would help: ${remedy}.`);
+export const limitTile = ({ what, remedy }: Limit): Tile =>
+  phraseTile('Limit', what, remedy === '' ? '' : `What would help: ${remedy}.`);
 
 /** Returns the short label of an answer: the part of its name before the colon. */
 const labelOf = ({ name }: Answer): string => name.replace(/:.*/, '');
@@ -206,7 +206,7 @@ export function headlineOf(run: BenchRun): Headline {
       ...answers.map((answer) => answerTile(run, answer)),
       ...(run.sustained === undefined ? [] : [dropTile(run.sustained)]),
     ],
-    limit: limit ? limitTile(limit, 'Limit') : answers[0] && isKeptUp(stepOf(run, answers[0])) ? unreached : undefined,
+    limit: limit ? limitTile(limit) : answers[0] && isKeptUp(stepOf(run, answers[0])) ? unreached : undefined,
   };
 }
 

@@ -167,7 +167,7 @@ export function burnInPage(report: BurnInReport): Page {
     subtitle: placeOf(drive, report.time),
     warnings,
     tiles: [burnInVerdict(report, warnings.length > 0), ...burnInResults(report)],
-    limit: limitTile(limits.length === 0 ? limit('unknown', 'no pass has been written') : commonLimit(limits), 'Limit'),
+    limit: limitTile(limits.length === 0 ? limit('unknown', 'no pass has been written') : commonLimit(limits)),
     charts: burnInCharts(report),
     tables: [passTable(report)],
     summary: [next[verdict]],

@@ -141,7 +141,7 @@ export function headlineOf(report: TuneReport): Headline {
     },
     { ...phraseTile('Settings', text.replace(/\.$/, '')), ...(!isSure && { health: 'warning' }) },
   ];
-  return { warnings: doubtsOf(report), tiles, ...(limit !== null && { limit: limitTile(limit, 'Limit') }) };
+  return { warnings: doubtsOf(report), tiles, ...(limit !== null && { limit: limitTile(limit) }) };
 }
 
 /** Says in which ways a real load may differ from the measured load. */
