@@ -25,14 +25,14 @@ export const SHARD_MUTANTS: readonly SystemMutant[] = [
     name: 'a shard takes the free space of all, whatever its quota',
     scenario: 'shardQuotas',
     caughtBy: 'quota-exceeded',
-    seed: 1,
+    seed: 3,
     patches: [{ file: 'node/scribe/retention/log-start.js', find: 'if (!budget.hasQuota)', replace: 'if (true)' }],
   },
   {
     name: "a new voter of shard 0 begins a shard's log with a vote",
     scenario: 'blankDisksInShard',
     caughtBy: 'blank-disk-votes',
-    seed: 3,
+    seed: 14,
     patches: [
       {
         file: PLAN,
@@ -52,7 +52,7 @@ export const SHARD_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe forgets the files of a shard whose deletion a crash has interrupted',
     scenario: 'shards',
     caughtBy: 'deleted-shard-stays',
-    seed: 1,
+    seed: 2,
     patches: [{ file: 'node/scribe/shards.js', find: 'this.#findDeleted(withFolder);', replace: '' }],
   },
 ];
