@@ -2,6 +2,7 @@
 
 import type { Writable } from 'node:stream';
 import { aimedAt } from '../base/alarms/shard-advice.ts';
+import { systemClock } from '../base/clock.ts';
 import { lineOutput } from '../base/line-output.ts';
 
 export { formatBytes, formatCount, formatFailures, formatMicros } from '../base/format.ts';
@@ -97,9 +98,9 @@ export function runProgress(
   return {
     update(text) {
       overwrite(text);
-      if (output.isTTY || performance.now() < dueMillis) return;
+      if (output.isTTY || systemClock.now() < dueMillis) return;
       output.write(`${text}\n`);
-      dueMillis = performance.now() + pauseMillis;
+      dueMillis = systemClock.now() + pauseMillis;
       pauseMillis = Math.min(PROGRESS_PAUSE.longestMillis, pauseMillis * PROGRESS_PAUSE.growth);
     },
     note(text) {
