@@ -23,7 +23,7 @@ test('etcd stores single puts and batches', { skip: missing('etcd') }, async () 
     assert.deepEqual(
       kvs.map(({ key, value }) => [key, value]),
       [
-        ['bench:0000', '0000000000000000'.padEnd(20_000, '.')],
+        ['bench:0000', '0000000000000000'.padEnd(20_000, '\0')],
         ['bench:0001', '0000000000000001'],
         ['bench:0002', '0000000000000002'],
       ].map((pair) => pair.map(base64)),
