@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HistogramLogReader } from 'hdr-histogram-js';
+import { systemClock } from '../../../src/base/clock.ts';
 import { describeRun } from '../../../src/cli/bench-table.ts';
 import { runProgress } from '../../../src/cli/output.ts';
 import { intervalLogOf } from '../../../src/tools/bench/interval-log.ts';
@@ -67,7 +68,7 @@ test('the details show the hardware, and compare only a like load with the disk'
 
 test('progress takes one line of a terminal, and few lines of a pipe', (context) => {
   let second = 0;
-  context.mock.method(performance, 'now', () => 1000 * second);
+  context.mock.method(systemClock, 'now', () => 1000 * second);
   const printed = (isTTY: boolean): string => {
     let text = '';
     const progress = runProgress({ isTTY, columns: 4, write: (piece) => (text += piece) });
