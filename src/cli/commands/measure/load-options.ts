@@ -46,6 +46,6 @@ export const loadOptions = {
   dir: directoryPath({
     description:
       "Directory for the temporary cluster, on the disk to measure; by default the system's temporary directory, or " +
-      'the current directory if the temporary one is in memory.',
+      'if that is in memory, the current directory (`stress` tries /var/tmp first).',
   }),
 };
