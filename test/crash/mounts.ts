@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { until } from '../../src/tools/cluster/until.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
 import { missing } from '../harness/missing.ts';
 
@@ -41,6 +42,12 @@ export const notHere = ({ make, lay }: FileSystem): string | false =>
 export const command = async ([program, ...given]: readonly string[]): Promise<string> =>
   (await run(program as string, given)).stdout.trim();
 
+/** Unmounts `path`. The kernel may hold the files of a killed process for a moment after that process has exited. */
+export async function unmountWhenIdle(path: string): Promise<void> {
+  const unlessBusy = (error: Error) => (/busy/.test(error.message) ? undefined : Promise.reject(error));
+  await until(`the files in ${path} to be closed`, () => command(['umount', path]).catch(unlessBusy));
+}
+
 /** Mounts a device or an image under `place`. Resolves with a path for a journal, and a function that unmounts all. */
 export async function mountAll(
   fileSystem: FileSystem,
@@ -53,12 +60,12 @@ export async function mountAll(
   for (const path of [base, over]) mkdirSync(path, { recursive: true });
   await command(['mount', ...options, device, base]);
   const { lay } = fileSystem;
-  if (lay === undefined) return { path: base, unmount: () => command(['umount', base]).then(() => {}) };
+  if (lay === undefined) return { path: base, unmount: () => unmountWhenIdle(base) };
   for (const layer of ['lower', 'upper', 'work']) mkdirSync(join(base, layer), { recursive: true });
   await command(lay(base, over));
   const unmount = async (): Promise<void> => {
-    await command(['umount', over]);
-    await command(['umount', base]);
+    await unmountWhenIdle(over);
+    await unmountWhenIdle(base);
   };
   return { path: over, unmount };
 }

@@ -16,7 +16,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { mountMemory } from '../harness/mount.ts';
 import { budget } from '../harness/tier.ts';
 import { contentOf, LogScript } from '../storage/log-script.ts';
-import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mounts.ts';
+import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere, unmountWhenIdle } from './mounts.ts';
 import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
 const ENTRIES = 720;
@@ -62,7 +62,7 @@ async function record(fileSystem: FileSystem, folder: string, recording: string)
       await command(['losetup', '--detach', device]);
     }
   } finally {
-    await command(['umount', served]);
+    await unmountWhenIdle(served);
     await ended;
   }
 }

@@ -1,7 +1,6 @@
 /** Small real disks and generated records, for the tests that fill a disk and then look for the way out. */
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { until } from '../../src/tools/cluster/until.ts';
 import { LoopDisk } from '../harness/loop-disk.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
@@ -11,8 +10,7 @@ export const SEGMENT_BYTES = 16 * MEBIBYTE;
 /** Mounts an empty ext4 file system until the test ends. */
 export function smallDisk(context: TestContext, mebibytes: number): LoopDisk {
   const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), mebibytes);
-  // A stopped scribe has closed its blobs, but a background job may still be listing a folder for a moment.
-  context.after(() => until('the files on the disk to be closed', () => disk.removeIfUnused() || undefined));
+  context.after(() => disk.remove());
   return disk;
 }
 

@@ -57,12 +57,11 @@ export class LoopDisk {
     shell('mount', '-o', 'remount,ro', this.path);
   }
 
+  /**
+   * Detaches the disk now, and lets the kernel release it when its last file is closed. A plain unmount can find the disk
+   * busy even after its servers have exited, for example because the kernel ends their io_uring in the background.
+   */
   remove(): void {
-    shell('umount', this.path);
-  }
-
-  /** Like `remove`, but returns false if that fails, as it does while a file on the disk is open. */
-  removeIfUnused(): boolean {
-    return spawnSync('umount', [this.path]).status === 0;
+    shell('umount', '--lazy', this.path);
   }
 }

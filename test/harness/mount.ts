@@ -26,7 +26,7 @@ export function mount(context: TestContext, directory: string, ...args: string[]
     context.skip('mounting is not allowed here');
     return false;
   }
-  undoAfter(context, () => execFileSync('umount', [directory]));
+  undoAfter(context, () => execFileSync('umount', ['--lazy', directory]));
   return true;
 }
 

@@ -419,7 +419,7 @@ test('S32 S39: a log on FUSE uses only fdatasync, so that a flush precedes every
   execFileSync('fuse-overlayfs', ['-o', `lowerdir=${lower},upperdir=${upper},workdir=${work}`, merged], {
     stdio: 'pipe',
   });
-  undoAfter(context, () => execFileSync('umount', [merged]));
+  undoAfter(context, () => execFileSync('umount', ['--lazy', merged]));
   const directory = join(merged, 'log');
   const log = await DurableLog.open({ directory, ...create });
   assert.equal(log.stats().writeMode, 'fdatasync');

@@ -33,7 +33,7 @@ class Disk {
 
   /** The file system lives on until the last process of its host has ended. */
   async unmount(): Promise<void> {
-    sh(`umount ${this.#path}`);
+    sh(`umount --lazy ${this.#path}`);
     await until('the disk to be released', () => (sh(`losetup -j ${this.#path}.image`) === '' ? true : undefined));
   }
 }
