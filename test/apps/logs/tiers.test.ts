@@ -339,6 +339,24 @@ test('the flusher logs no warning when it fails because its worker stops', async
   assert.equal(warn.mock.callCount(), 0);
 });
 
+for (const isTrimmed of [true, false])
+  test(`compaction ${isTrimmed ? 'ignores a data blob that a trim has freed meanwhile' : 'reports a lost data blob'}`, async (context) => {
+    const warn = context.mock.method(silentLogger, 'warn');
+    const world = new FlushedLogs(context, 16 * 1024);
+    const quiet = world.logs.log('quiet');
+    const busy = world.logs.log('busy');
+    await Promise.all([quiet.append(Buffer.alloc(600)), busy.appendBatch(Array(20).fill(Buffer.alloc(500)))]);
+    await world.pass(2000);
+    world.dataBlobs.disturb = async (call) => {
+      if (call !== 'read') return;
+      if (isTrimmed) await quiet.truncatePrefix(1);
+      world.dataBlobs.stored.clear();
+    };
+    await busy.delete();
+    await world.pass(2000);
+    assert.deepEqual([world.dataBlobs.bytes, warn.mock.callCount()], [0, isTrimmed ? 0 : 1]);
+  });
+
 test('the flusher reports no failure while the cluster is being stopped, but does if the scribes stay away', async (context) => {
   const warn = context.mock.method(silentLogger, 'warn');
   const world = new FlushedLogs(context, 1024);

@@ -24,7 +24,7 @@ import {
   type TierOperation,
 } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
-import { loadExtents } from './load-extents.ts';
+import { loadExtents, type ReadErrors } from './load-extents.ts';
 
 export type DataBlobBuilderHost = Pick<LogHost, 'sender' | 'dataBlobs' | 'flushing'>;
 
@@ -91,38 +91,35 @@ export class DataBlobBuilder {
 
   /**
    * Carries out the collected work. Trims come first, because they free disk space and need none. If an extent cannot
-   * be read, completes all other work, and then throws.
+   * be read, completes all other work, and resolves with the error.
    */
-  async carryOut(): Promise<void> {
-    const trimError = await this.#trim();
-    const error = (await this.#loadCompactions()) ?? trimError;
+  async carryOut(): Promise<ReadErrors> {
+    const trimErrors = await this.#trim();
+    const errors = new Map([...(await this.#loadCompactions()), ...trimErrors]);
     await this.#commit();
-    if (error !== undefined) throw error;
+    return errors;
   }
 
   /**
    * Proposes a `cut`, the operation that drops old records, for each trim. If a trim ends inside an extent, reads that
-   * extent first. Resolves with the first read error, if any.
+   * extent first.
    */
-  async #trim(): Promise<unknown> {
+  async #trim(): Promise<ReadErrors> {
     const cuts = new Map(this.#trims.map((trim) => [trim, cutOf(trim)]));
     const trims = new Map(this.#trims.flatMap((trim) => (trim.extent === null ? [] : [[trim.extent, trim] as const])));
-    const error = await loadExtents(this.#host.dataBlobs, [...trims.keys()], (extent, records) => {
+    const errors = await loadExtents(this.#host.dataBlobs, [...trims.keys()], (extent, records) => {
       const trim = trims.get(extent) as Trim;
       cuts.set(trim, exactCutOf(trim, extent, records));
     });
     await Promise.all(Array.from(cuts.values(), (cut) => send(this.#host, cut)));
-    return error;
+    return errors;
   }
 
-  /**
-   * Reads the extents of each compaction, and turns the compaction into a flush of those bytes. Resolves with the first
-   * read error, if any.
-   */
-  async #loadCompactions(): Promise<unknown> {
+  /** Reads the extents of each compaction, and turns the compaction into a flush of those bytes. */
+  async #loadCompactions(): Promise<ReadErrors> {
     const loaded = new Map<Extent, Uint8Array>();
     const wanted = this.#compactions.flatMap(({ extents }) => extents);
-    const error = await loadExtents(this.#host.dataBlobs, wanted, (extent, records) => {
+    const errors = await loadExtents(this.#host.dataBlobs, wanted, (extent, records) => {
       // Copy `records` if it is a small part of the buffer that was read. A view would keep that whole buffer alive.
       loaded.set(extent, records.buffer.byteLength > 2 * records.length ? Buffer.from(records) : records);
     });
@@ -132,7 +129,7 @@ export class DataBlobBuilder {
       const content = joined(parts);
       this.#flushes.push({ move: moveOf(compaction, content.length), content });
     }
-    return error;
+    return errors;
   }
 
   async #commit(): Promise<void> {

@@ -30,6 +30,7 @@ import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
 import { DataBlobBuilder, type DataBlobBuilderHost, send } from './data-blob-builder.ts';
 import { extentBytesOf, type FlushThresholds, maxTailBytesOf, tickMillisOf } from './flush-thresholds.ts';
+import type { ReadErrors } from './load-extents.ts';
 
 export type FlusherHost = DataBlobBuilderHost &
   Pick<
@@ -362,8 +363,18 @@ export class Flusher {
     if (!isFlush) this.#readsArchive = readsArchive;
     if (readsArchive) this.#host.resumeWrites();
     if (!isFlush) this.#owedExtents = Math.max(0, this.#owedExtents - Math.max(STEP_EXTENTS, builder.extents));
-    if (this.#leads) await builder.carryOut();
+    if (this.#leads) await this.#throwIfNeeded(await builder.carryOut());
     if (isFlush) this.#owedExtents += builder.extents;
+  }
+
+  /**
+   * Throws the error of an unreadable data blob that the state still needs. Any other error is harmless: a client has
+   * trimmed or deleted the records since the work was planned, and the scribes have rightly deleted their data blob.
+   */
+  async #throwIfNeeded(errors: ReadErrors): Promise<void> {
+    if (errors.size === 0) return;
+    const { live } = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
+    for (const [id, error] of errors) if (live.includes(id)) throw error;
   }
 
   /**

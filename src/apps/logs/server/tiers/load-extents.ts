@@ -9,16 +9,18 @@ import type { Extent } from '../../format/tiers.ts';
 
 const CONCURRENT_READS = 8;
 
+/** The error of each data blob that could not be read, by the data blob's id. */
+export type ReadErrors = ReadonlyMap<number, unknown>;
+
 /**
  * Calls `take` with the records of each extent that can be read. `records` is a view of a larger buffer. Does not
- * reject if a read fails. Instead it resolves with the error of the first failed read, or with undefined if all reads
- * succeeded.
+ * reject if a read fails. Instead it resolves with the errors.
  */
 export async function loadExtents(
   dataBlobs: DataBlobStore,
   extents: readonly Extent[],
   take: (extent: Extent, records: Uint8Array) => void,
-): Promise<unknown> {
+): Promise<ReadErrors> {
   // An extent that is not in a data blob yet carries its bytes in `records`, and needs no request.
   for (const extent of extents) if (extent.records !== undefined) take(extent, recordsOf(extent, extent.records));
   const flushed = extents.filter(({ records }) => records === undefined);
@@ -43,5 +45,5 @@ export async function loadExtents(
     }
   };
   await Promise.all(Array.from({ length: CONCURRENT_READS }, work));
-  return errors.values().next().value;
+  return errors;
 }
