@@ -4,7 +4,7 @@
  * of the log, but do not count as a change of the state.
  */
 import { assert } from '../../../core/assert.ts';
-import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
+import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../../../core/types.ts';
 
 /**
  * How many recent data blobs are remembered for `dataBlobsOpenAfter`. The worker uses that method to check a new
@@ -14,7 +14,7 @@ import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/t
 const REMEMBERED_DATA_BLOBS = 64;
 
 export class CommitTally {
-  /** Size of all committed batches. */
+  /** Size of all committed batches. It includes the out-of-line values that a learner is not sent. */
   bytes = 0;
   /** Size of the committed batches of commands. */
   commandBytes = 0;
@@ -49,6 +49,7 @@ export class CommitTally {
     assert(batch.firstIndex > this.lastChange, 'committed batches are counted in log order');
     const { kind, bytes } = batch;
     this.bytes += bytes.length;
+    if (kind === 'outOfLineValue' && isStub(batch)) this.bytes += batch.place!.length;
     if (batch.place === undefined) this.replayBytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
     // Configurations and synthetic batches do not count as a change of the state, except for a mark (the synthetic
