@@ -19,6 +19,7 @@ import {
   formatIn,
   formatRange,
   leadingAnswers,
+  malfunctionOf,
   shortNameOf,
   warningsOf,
 } from './summary.ts';
@@ -83,9 +84,12 @@ function workOf({ run }: Contender): string {
   return `${workload} (${mode}${compressibility > 0 ? `, ${compressibility} % compressible` : ''})`;
 }
 
+const wasBusy = ({ run }: Contender): boolean => doubtsAbout(run.noise).length > 0;
+
 /** Says why a run cannot pass a gate, whatever its figures are. */
 function defectOf(contender: Contender, baseline: Contender): string | undefined {
-  const failure = failureOf(contender.run);
+  // On a busy host, even a good build may find no rate within its p99.
+  const failure = wasBusy(contender) ? malfunctionOf(contender.run) : failureOf(contender.run);
   if (failure !== null) return `${failure.value.slice(2)}: ${failure.note}`;
   if (workOf(contender) !== workOf(baseline)) return `it measures ${workOf(contender)} instead of ${workOf(baseline)}`;
   return absencesOf(contender.run)[0];
@@ -94,7 +98,9 @@ function defectOf(contender: Contender, baseline: Contender): string | undefined
 /** Judges whether a run's answer is at least `share` times as good as the baseline's answer `old`. */
 function outcomeOf(contender: Contender, baseline: Contender, old: Answer, share: number): Outcome {
   const now = answerIn(contender, old.name);
-  if (!now?.value || old.value === 0) return 'failed';
+  if (now === undefined) return 'failed';
+  if (now.value === 0 || old.value === 0)
+    return wasBusy(now.value === 0 ? contender : baseline) ? 'too noisy' : 'failed';
   if (isDeepStrictEqual(now, old)) return 'passed'; // no noise lies between a measurement and itself
   if (old.unit !== 'µs' && hasCollapsed(gainOf(now, old), share, contender.run.noise)) return 'failed';
   const outcome = judge(now, old, share, contender, baseline);
@@ -106,7 +112,7 @@ function outcomeOf(contender: Contender, baseline: Contender, old: Answer, share
 
 /** Says why a gate could not judge an answer. */
 function whyUnclear(pair: readonly Contender[], name: string): string {
-  if (pair.some(({ run }) => doubtsAbout(run.noise).length > 0)) return 'a host was busy';
+  if (pair.some(wasBusy)) return 'a host was busy';
   if (pair.some((it) => answerIn(it, name)?.range === null)) return 'a run was too short';
   return pair.some(({ run }) => flawsOf(run).length > 0) ? 'a load is in doubt' : 'its range includes the threshold';
 }

@@ -98,11 +98,18 @@ function whyNoRate(run: BenchRun, answer: Answer): string {
   return `${lowest} it was ${formatMicros(p99)} (${formatCounted(count, 'sample')}); try a higher --p99`;
 }
 
+const warning = (value: string, note: string): Tile => ({
+  label: 'Verdict',
+  value: `! ${value}`,
+  note,
+  health: 'warning',
+});
+
 /**
- * Returns the verdict of a run that went wrong, or else null. OVERLOADED errors are ignored in a search, because a
- * search overloads the system on purpose.
+ * Returns the verdict of a run that had errors or ended early, or else null. OVERLOADED errors are ignored in a search,
+ * because a search overloads the system on purpose.
  */
-export function failureOf(run: BenchRun): Tile | null {
+export function malfunctionOf(run: BenchRun): Tile | null {
   const { steps, readBack } = run;
   const errors: Record<string, number> = {};
   for (const [code, count] of steps.flatMap(({ result }) => Object.entries(result.errors)))
@@ -112,11 +119,17 @@ export function failureOf(run: BenchRun): Tile | null {
   if (readBack !== null && !isComplete(readBack)) return { label, value: '✗ Writes lost', note, health: 'bad' };
   const thrown = run.machine?.errors && describeErrors(run.machine.errors);
   if (thrown) return { label, value: '✗ Machine errors', note: thrown, health: 'bad' };
-  const warning = (value: string, why: string): Tile => ({ label, value: `! ${value}`, note: why, health: 'warning' });
   if (Object.keys(errors).length > 0) return warning('Calls failed', clauses(formatFailures(errors), note));
   if (!run.isComplete) return warning('Stopped early', 'not everything was measured');
   if (answeringSteps(run).some(({ result }) => result.acknowledged === 0))
     return warning('No answers', 'no call of a load was answered');
+  return null;
+}
+
+/** Returns the verdict of a run that went wrong or found no rate, or else null. */
+export const failureOf = (run: BenchRun): Tile | null => malfunctionOf(run) ?? missedGoalOf(run);
+
+function missedGoalOf(run: BenchRun): Tile | null {
   const missed = run.answers.find(({ kind, value }) => kind === 'within-p99' && value === 0);
   if (missed === undefined) return null;
   const { batch, blockSize } = stepOf(run, missed).load;

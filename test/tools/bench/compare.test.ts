@@ -103,6 +103,14 @@ test('a gate fails a baseline that went wrong', () => {
   assert.match(failuresOf([valued(0), steady], 0.9).join(), /^other: .*was not found/);
 });
 
+test('a search that found no rate fails a gate only if its hosts were quiet', () => {
+  const searched = (value: number, noise: typeof BUSY_HOSTS) =>
+    changed({ p99Micros: 1000, noise, answers: [{ ...steady.run.answers[0]!, kind: 'within-p99', value }] });
+  assert.match(failuresOf([searched(100, []), searched(0, [])], 0.9).join(), /No rate within/);
+  assert.equal(gateOf([searched(100, []), searched(0, BUSY_HOSTS)], 0.9).outcome, 'too noisy');
+  assert.equal(gateOf([searched(0, BUSY_HOSTS), searched(100, [])], 0.9).outcome, 'too noisy');
+});
+
 test('a gate fails a run of another workload', () => {
   const steps = steady.run.steps.map((it) => ({ ...it, load: { ...it.load, workload: 'journal' as const } }));
   assert.match(failuresOf([steady, changed({ steps })], 0.9).join(), /journal .* instead of append/);
