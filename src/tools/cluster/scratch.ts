@@ -1,17 +1,14 @@
 /** Temporary directories for servers' data. They avoid tmpfs, because the tests depend on how a real disk behaves. */
-import { mkdtempSync, rmSync, statfsSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const TMPFS_MAGIC = 0x01021994;
 
-const isRealDisk = (path: string): boolean => statfsSync(path).type !== TMPFS_MAGIC;
+const isRealDisk = (path: string): boolean => existsSync(path) && statfsSync(path).type !== TMPFS_MAGIC;
 
-export function defaultScratchParent(): string {
-  const parent = [tmpdir(), '/var/tmp', process.cwd()].find(isRealDisk);
-  if (parent === undefined) throw new Error('found no temporary directory outside tmpfs; set TMPDIR to one on a disk');
-  return parent;
-}
+/** The directory that the measuring commands use without `--dir`. */
+export const defaultScratchParent = (): string => [tmpdir(), '/var/tmp'].find(isRealDisk) ?? process.cwd();
 
 /** Creates a temporary directory. `remove` deletes the directory with its contents. */
 export function scratchDirectory(parent = defaultScratchParent()): { readonly path: string; remove(): void } {

@@ -10,8 +10,7 @@
  * This file turns the options into a plan and a subject (the system under test). src/tools/bench does the measuring.
  */
 
-import { access, constants, stat, statfs, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { access, constants, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { allEnded } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -35,6 +34,7 @@ import { Unavailable } from '../../../tools/bench/subjects/store.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
 import { failureOf } from '../../../tools/bench/summary.ts';
 import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import { defaultScratchParent } from '../../../tools/cluster/scratch.ts';
 import { localHardware } from '../../../tools/load/hardware.ts';
 import type { Subject } from '../../../tools/load/subject.ts';
 import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
@@ -167,13 +167,6 @@ const options = {
 };
 
 type BenchSettings = Settings<typeof options>;
-
-/** The type that `statfs` reports for tmpfs on Linux. */
-const TMPFS = 0x01021994;
-
-/** Directory for temporary clusters: `tmpdir()`, or the current directory if `tmpdir()` is in memory (tmpfs). */
-export const defaultDiskDirectory = async (): Promise<string> =>
-  (await statfs(tmpdir())).type === TMPFS ? process.cwd() : tmpdir();
 
 /**
  * Free disk space that a benchmark needs, in GiB. The logs and snapshots of three scribes take two thirds of this
@@ -456,7 +449,7 @@ async function measureMachine(
  * measure-job.ts calls this function there.
  */
 export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
-  const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
+  const parentDirectory = settings.dir ?? defaultScratchParent();
   if (!isFixed(settings) && !isJoined(settings)) await checkSpace(parentDirectory);
   const machine = await machineOf(settings);
   if (machine !== null) return await measureMachine(machine, settings, parentDirectory, context);

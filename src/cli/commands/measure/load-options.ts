@@ -45,7 +45,7 @@ export const loadOptions = {
   }),
   dir: directoryPath({
     description:
-      "Directory for the temporary cluster, on the disk to measure; by default the system's temporary directory, or " +
-      'if that is in memory, the current directory (`stress` tries /var/tmp first).',
+      "Directory on the disk to measure; by default the first of the system's temporary directory, /var/tmp and the " +
+      'current directory that is not in memory.',
   }),
 };

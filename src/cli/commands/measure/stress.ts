@@ -51,7 +51,7 @@ import { reachCluster } from '../../options/cluster-contacts.ts';
 import { badOption, choice, choices, directoryPath, integer, type Settings, toggle } from '../../options/options.ts';
 import { dashed } from '../../options/settings.ts';
 import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
-import { formatCount, formatTable, note, print, progressLine, runProgress } from '../../output.ts';
+import { formatCount, formatTable, note, print, runProgress } from '../../output.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 import { ownDiskOf, recordFlagsOf, recordOptions, recordOptionsOf } from './stress-load.ts';
 
@@ -126,9 +126,6 @@ const WITHOUT_RECORDS =
   'The load of records does not run on this cluster, since its workers would have to be restarted. So this run checks ' +
   'answers, but does not stress the disks. Run `bench` beside it for that.';
 
-/** How many times an experiment reports its progress, at most. */
-const PROGRESS_LINES = 20;
-
 /** Creates `directory` if it is missing. Rejects with NOT_EMPTY if it holds files. */
 export async function makeEmpty(directory: string): Promise<void> {
   await making(directory, mkdir(directory, { recursive: true }));
@@ -156,17 +153,15 @@ async function experiment(
   const { elsewhere, fault, cluster }: Experiment = EXPERIMENTS[name];
   const obstacle = cluster.lazyDisk === true ? noLazyDisk() : null;
   if (obstacle !== null) throw badOption(`--experiment ${name}: ${obstacle}`);
-  const progress = progressLine();
+  const progress = runProgress();
   note(`${name}: ${formatCounted(writes, 'write')}, ${formatCounted(faultCount, 'fault')}, seed ${seed}`);
   const result = await runExperiment(name, {
     writes,
     faultCount,
     seed,
     signal: abortOnStopSignal(),
-    onProgress: (acknowledged, injected) => {
-      if (injected % Math.ceil(faultCount / PROGRESS_LINES) === 0)
-        progress.update(`${formatCount(acknowledged)} acknowledged, ${injected} of ${faultCount} faults`);
-    },
+    onProgress: (acknowledged, injected) =>
+      progress.update(`${formatCount(acknowledged)} acknowledged, ${injected} of ${faultCount} faults`),
   });
   progress.end();
   const lost = result.acknowledged - result.found;

@@ -18,6 +18,7 @@ import { appendSubject } from '../../../tools/bench/subjects/append.ts';
 import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
 import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import { defaultScratchParent } from '../../../tools/cluster/scratch.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { withOutcome } from '../../../tools/fleet/host.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
@@ -34,7 +35,6 @@ import { abortOnStopSignal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {
   badOption,
-  directoryPath,
   filePath,
   integer,
   type Option,
@@ -45,7 +45,7 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, clusterOptions, isClusterGiven, transport } from '../../options/shared.ts';
 import { note, print } from '../../output.ts';
-import { basePort, checkSpace, checkWritable, defaultDiskDirectory } from './bench.ts';
+import { basePort, checkSpace, checkWritable } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { BLOCK_SIZE, loadOptions } from './load-options.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
@@ -78,11 +78,7 @@ const options = {
   ...machineOptions,
   loadOn,
   allowLogGrowth,
-  dir: directoryPath({
-    description:
-      'Directory on the disk to measure; by default the temporary directory, or the current directory if the ' +
-      'temporary one is in memory.',
-  }),
+  dir: loadOptions.dir,
   seconds: integer({
     description: 'Approximate duration.',
     defaultValue: 300,
@@ -122,7 +118,7 @@ export function describeTuning(report: TuneReport, details = false): string {
 type TuneSettings = Settings<typeof options>;
 
 async function diskFor({ dir }: TuneSettings): Promise<string> {
-  const directory = dir ?? (await defaultDiskDirectory());
+  const directory = dir ?? defaultScratchParent();
   await checkSpace(directory);
   return directory;
 }

@@ -6,13 +6,13 @@ import { probeDisk } from '../../../storage/journal-tools.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
 import { type LocalCluster, startLocalCluster } from '../../../tools/cluster/local-cluster.ts';
+import { defaultScratchParent } from '../../../tools/cluster/scratch.ts';
 import { type Disk, diskIn } from '../../../tools/load/hardware.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal } from '../../lifetime.ts';
 import { integer } from '../../options/options.ts';
 import { transport } from '../../options/shared.ts';
 import { formatCount, formatFailures, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
-import { defaultDiskDirectory } from '../measure/bench.ts';
 
 const options = {
   seconds: integer({
@@ -89,7 +89,7 @@ export const demo = defineCommand({
   async run(settings) {
     const { seconds, basePort } = settings;
     const signal = abortOnStopSignal();
-    const { path: directory, remove } = await makeScratchDirectory(await defaultDiskDirectory());
+    const { path: directory, remove } = await makeScratchDirectory(defaultScratchParent());
     const progress = progressLine();
     let cluster: LocalCluster | null = null;
     try {
