@@ -37,7 +37,8 @@ import {
   type ServerOptions,
   scribeName,
 } from './local-cluster.ts';
-import { type Cut, Relay } from './relay.ts';
+import type { Cut } from './relay.ts';
+import { type RelayControl, RelayThread } from './relay-thread.ts';
 import { scratchDirectory } from './scratch.ts';
 import { ownersOf } from './socket-owners.ts';
 import { until } from './until.ts';
@@ -152,10 +153,11 @@ export class Cluster extends LocalCluster {
   readonly tls: string | undefined;
   readonly #speed: LinkSpeed | undefined;
   /** The relays in front of the scribes, by scribe id. */
-  readonly #relays = new Map<string, Relay>();
-  readonly #workerRelays = new Map<string, Relay>();
+  readonly #relays = new Map<string, RelayControl>();
+  readonly #workerRelays = new Map<string, RelayControl>();
   readonly #remove: () => void;
   readonly #disk: LazyDisk | null;
+  #relayThread: RelayThread | null = null;
   #nonVoters = 0;
 
   protected constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
@@ -181,7 +183,7 @@ export class Cluster extends LocalCluster {
     const { clusterId } = await readClusterFile(clusterFileIn(directory));
     const cluster = new Cluster({ clusterId, ...layout }, options, scratch, disk);
     if (tls) for (const { id } of cluster.workers) await cluster.certify('worker', id);
-    await cluster.startRelays();
+    cluster.startRelays();
     return cluster;
   }
 
@@ -254,7 +256,7 @@ export class Cluster extends LocalCluster {
       directory: join(this.directory, `${id}-${this.#nonVoters}`),
       ...(isRelayed ? { behind } : {}),
     };
-    if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
+    if (isRelayed && old === undefined) this.#relays.set(id, this.#relay(address, behind));
     const known = this.scribes.findIndex((one) => one.id === id);
     this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
     if (this.tls !== undefined) await this.certify('scribe', id, place.directory);
@@ -384,7 +386,7 @@ export class Cluster extends LocalCluster {
   /** Kills the servers that still run, and removes the cluster's directory. */
   async end(): Promise<void> {
     await Promise.all([...this.processes.values()].map((server) => server.killHard()));
-    for (const relay of this.#allRelays()) relay.close();
+    await this.#relayThread?.close();
     await this.#disk?.unmount();
     this.#remove();
   }
@@ -395,21 +397,26 @@ export class Cluster extends LocalCluster {
     if (this.#disk === null) this.#remove();
   }
 
-  protected async startRelays(): Promise<void> {
-    for (const scribe of this.scribes) await this.startRelay(scribe);
+  protected startRelays(): void {
+    for (const scribe of this.scribes) this.startRelay(scribe);
     for (const { id, address, behind } of this.workers)
-      if (behind !== undefined) this.#workerRelays.set(id, await Relay.start(address, behind, this.#speed));
+      if (behind !== undefined) this.#workerRelays.set(id, this.#relay(address, behind));
   }
 
-  protected async startRelay({ id, address, behind }: LocalScribe): Promise<void> {
-    if (behind !== undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
+  protected startRelay({ id, address, behind }: LocalScribe): void {
+    if (behind !== undefined) this.#relays.set(id, this.#relay(address, behind));
+  }
+
+  #relay(from: string, to: string): RelayControl {
+    this.#relayThread ??= new RelayThread();
+    return this.#relayThread.start(from, to, this.#speed);
   }
 
   #disksOf(ids: readonly string[]): readonly string[] {
     return this.scribes.filter(({ id }) => ids.includes(id)).map((place) => relative(this.directory, place.directory));
   }
 
-  #allRelays(): readonly Relay[] {
+  #allRelays(): readonly RelayControl[] {
     return [...this.#relays.values(), ...this.#workerRelays.values()];
   }
 }

@@ -72,7 +72,7 @@ export class NodeCluster extends Cluster {
 
   protected override async form(): Promise<void> {
     writeFileSync(this.#secretFile, randomHex(32), { mode: 0o600 });
-    await this.startRelays();
+    this.startRelays();
     await super.form();
     const where = ['--peers', this.addresses.join(), '--secret-file', this.#secretFile, '--out-dir', this.directory];
     await mustRun(['certificate', 'from-secret', 'stress', '--role', 'admin', ...where]);
@@ -111,7 +111,7 @@ export class NodeCluster extends Cluster {
   /** Makes a host with new addresses and a blank volume, and returns its id. Call `startHost` to start it. */
   async newHost(): Promise<string> {
     const host = await layOutHost(this.directory);
-    await this.startRelay(host.scribe);
+    this.startRelay(host.scribe);
     this.#outside.set(host.scribe.id, host);
     return host.scribe.id;
   }

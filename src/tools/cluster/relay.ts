@@ -86,7 +86,12 @@ export class Relay {
 
   #take(near: Socket): void {
     const far = connect({ host: '127.0.0.1', port: this.#port, allowHalfOpen: true });
-    const connection = { near, far, toServer: new Wire(this.#speed), fromServer: new Wire(this.#speed) };
+    const connection = {
+      near,
+      far,
+      toServer: new Wire(near, far, this.#speed),
+      fromServer: new Wire(far, near, this.#speed),
+    };
     this.#connections.add(connection);
     if (this.#cuts.size > 0) this.#holdBack(connection, ownersOf([...this.#cuts.keys()]));
     for (const socket of [near, far]) {
@@ -96,8 +101,6 @@ export class Relay {
         if (!isHeld(connection)) this.#end(connection);
       });
     }
-    near.pipe(connection.toServer).pipe(far);
-    far.pipe(connection.fromServer).pipe(near);
   }
 
   #holdBack({ near, toServer, fromServer }: RelayedConnection, owners: Owners): void {
@@ -109,7 +112,7 @@ export class Relay {
 
   #end(connection: RelayedConnection): void {
     this.#connections.delete(connection);
-    for (const stream of [connection.near, connection.far, connection.toServer, connection.fromServer])
-      stream.destroy();
+    connection.near.destroy();
+    connection.far.destroy();
   }
 }
