@@ -36,11 +36,10 @@ export function flipBitsInDataBlobs(directory: string, random: Random): number {
   return [...chosen].filter((path) => flipBitIn(path, random)).length;
 }
 
-/** Flips one bit in every occurrence of `mark` in segments and blobs. Returns the number of occurrences. */
+/** Flips one bit in every occurrence of `mark` in the blobs of snapshots. Returns the number of occurrences. */
 export async function flipMarked(directory: string, mark: Buffer): Promise<number> {
   let count = 0;
-  for (const path of [...segmentsIn(directory), ...blobsIn(directory, /\.blob$/)]) {
-    // A blocking read of so many files would stall the relays, and with them the whole cluster.
+  for (const path of blobsIn(directory, /^[\da-f]{64}\.blob$/)) {
     const bytes = await readFile(path);
     const file = openSync(path, 'r+');
     for (let at = bytes.indexOf(mark); at >= 0; at = bytes.indexOf(mark, at + 1))

@@ -102,6 +102,12 @@ export class HostWatch {
     };
   }
 
+  /** The ids of the scribes whose disks were full at the latest `poll`. */
+  get fullScribes(): string[] {
+    const scribes = this.#latest?.cluster.scribes.filter(answered) ?? [];
+    return scribes.filter(({ noSpace }) => noSpace).map(({ scribeId }) => scribeId);
+  }
+
   get #scribes(): string[] {
     return this.#latest?.cluster.scribes.map(({ address }) => address) ?? [];
   }

@@ -161,7 +161,6 @@ function storedReportOf({ stats, ...rest }: StressResult, seed: number): object 
     schema: STRESS_SCHEMA,
     seed,
     ...rest,
-
     figures: Object.fromEntries(entries),
   };
 }

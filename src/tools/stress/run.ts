@@ -185,6 +185,7 @@ class Stress {
   #result(isFinished: boolean): StressResult {
     const isOpen = !isFinished && this.#verdict === 'valid';
     const { calls, gaps, recordBytes } = this.#timeline;
+    const { fullScribes, diskWarnings } = this.#hosts;
     return {
       verdict: isOpen ? 'unknown' : this.#verdict,
       report: isOpen
@@ -193,7 +194,10 @@ class Stress {
       isFinished,
       doubts: [
         ...(this.#target.doubts ?? []),
-        ...this.#hosts.diskWarnings,
+        ...(isFinished && fullScribes.length > 0
+          ? [`The disk was full in the end, for scribe ${fullScribes.join(', ')}. Free some space, or lower --rate.`]
+          : []),
+        ...diskWarnings,
         ...this.#workloads.flatMap((it) => it.doubts?.() ?? []),
       ],
       calls,

@@ -21,6 +21,7 @@ const LONGER_SECONDS: { readonly [name in FaultName]?: number } = {
   'sick-scribe': 12,
   'snapshot-rot': 10,
   'stale-list': 15,
+  'upgrade-code': 10,
   copy: 30,
   deploy: 10,
   members: 8,

@@ -36,8 +36,8 @@ const READER_REST_MILLIS = 30;
 const PACE_MILLIS = 50;
 
 /**
- * Returns one shard's part of `total`. This process also relays all traffic between the servers, so a full set of clients
- * for each shard would delay that traffic until no election succeeds. A part is at least 2, so that clients still contend.
+ * Returns one shard's part of `total`. One host carries all shards, so a full set of clients for each shard would delay
+ * the servers until no election succeeds. A part is at least 2, so that clients still contend.
  */
 const partOf = (total: number, { shards = [0] }: Target): number => Math.max(2, Math.ceil(total / shards.length));
 

@@ -3,12 +3,14 @@
  * cluster, the "copy", has the same archive as the original, and must detect by itself that it must not write there.
  */
 import { existsSync } from 'node:fs';
-import { cp } from 'node:fs/promises';
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { allEnded } from '../../../base/concurrency.ts';
 import { majority } from '../../../core/quorum.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { freePorts } from '../../../net/free-ports.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
+import { runCommand } from '../../cluster/command.ts';
 import { clusterFileIn, LocalCluster } from '../../cluster/local-cluster.ts';
 import { scratchDirectory } from '../../cluster/scratch.ts';
 import { until } from '../../cluster/until.ts';
@@ -35,7 +37,7 @@ export async function runCopy(cluster: Cluster): Promise<void> {
     await copy.inEachShard(() => untilKeptOut(copy), copy.allShards);
   } finally {
     await Promise.all([...copy.processes.values()].map((server) => server.killHard()));
-    scratch.remove();
+    await rm(scratch.path, { recursive: true, maxRetries: 3 }); // `scratch.remove` would stall the load
   }
 }
 
@@ -81,9 +83,14 @@ async function copyDisks(cluster: Cluster, copy: LocalCluster): Promise<void> {
     await cp(join(cluster.directory, worker), join(copy.directory, worker), { recursive: true });
   for (const { id } of copy.scribes) cluster.process(id).kill('SIGSTOP');
   try {
-    for (const [position, { directory }] of copy.scribes.entries())
-      await cp(cluster.scribes[position]!.directory, directory, { recursive: true });
+    await allEnded(copy.scribes.map(({ directory }, at) => copyDisk(cluster.scribes[at]!.directory, directory)));
   } finally {
     for (const { id } of copy.scribes) cluster.process(id).kill('SIGCONT');
   }
+}
+
+/** A segment with out-of-line values has two names. The program `cp` keeps such hard links, and so copies half as much. */
+async function copyDisk(from: string, to: string): Promise<void> {
+  const { code, stderr } = await runCommand('cp', '-a', from, to);
+  if (code !== 0) throw new Error(`${from} could not be copied: ${stderr}`);
 }

@@ -24,6 +24,8 @@ const FIXED_BYTES = 512 * MEBIBYTE;
 const MIN_BYTES_PER_SCRIBE = 640 * MEBIBYTE;
 /** The backlog takes about 50 bytes of memory for each append, in this process and in each worker. */
 const MAX_BACKLOG_BYTES = 4096 * MEBIBYTE;
+/** The backlog holds this many seconds of the load, or `minBytes`. The next fault must wait until it is verified. */
+const BACKLOG = { seconds: 30, minBytes: 256 * MEBIBYTE };
 /** A scribe must have room for this many seconds of the load. */
 const STORED_SECONDS = 10;
 
@@ -50,5 +52,7 @@ export const maxRateOf = (options: RecordOptions): number =>
   Math.floor(options.bytesPerScribe / STORED_SECONDS / meanRecordBytesOf(options));
 
 /** Returns how many bytes of records may await their checks before appends are left out. */
-export const maxBacklogBytesOf = ({ bytesPerScribe }: RecordOptions): number =>
-  Math.min(MAX_BACKLOG_BYTES, 0.75 * (bytesPerScribe - FIXED_BYTES));
+export function maxBacklogBytesOf(options: RecordOptions): number {
+  const ofRate = BACKLOG.seconds * (options.rate ?? Infinity) * meanRecordBytesOf(options);
+  return Math.min(MAX_BACKLOG_BYTES, 0.75 * (options.bytesPerScribe - FIXED_BYTES), Math.max(BACKLOG.minBytes, ofRate));
+}

@@ -48,7 +48,8 @@ interface RecordContext extends Pick<WorkloadContext, 'fail'> {
 const LONG_LIVED_PERIOD = 16;
 const LIFETIMES = ['short-lived', 'long-lived', 'permanent'] as const;
 const SHORT_LIVED_BYTES = 256 * 1024;
-const MEASUREMENT = { warmupSeconds: 3, seconds: 3 };
+/** The servers have just started, and their compilers need most of this warm-up. It ends earlier at a steady rate. */
+const MEASUREMENT = { warmupSeconds: 10, seconds: 4 };
 /** Without a given rate, the load runs at this share of the measured maximum. */
 const SHARE_OF_MAXIMUM = 0.5;
 /** The pause between two rounds of a verifier or a reader. */
@@ -101,6 +102,7 @@ class RecordWorkload implements Workload {
   readonly #running: Promise<unknown>[] = [];
   #failure: Error | null = null;
   #rate = 0;
+  #maxBacklogBytes: number;
   #maximumRate: number | null = null;
   /** When the run's load began. The calls that have measured the maximum are verified, but not reported. */
   #startMillis = Number.POSITIVE_INFINITY;
@@ -114,6 +116,7 @@ class RecordWorkload implements Workload {
   constructor(options: RecordOptions, context: RecordContext) {
     this.#options = options;
     this.#context = context;
+    this.#maxBacklogBytes = maxBacklogBytesOf(options);
     setMaxListeners(0, this.#stopping.signal, this.#closing.signal);
   }
 
@@ -128,6 +131,7 @@ class RecordWorkload implements Workload {
       if (log.verifier.isLongLived) this.#repeat(() => log.verifier.follow());
     }
     this.#rate = this.#options.rate ?? (await this.#chooseRate());
+    this.#maxBacklogBytes = maxBacklogBytesOf({ ...this.#options, rate: this.#rate });
   }
 
   start(): void {
@@ -326,7 +330,7 @@ class RecordWorkload implements Workload {
   #whyLeftOut({ isLongLived }: Verifier, dueMillis: number): 'overdue' | 'verification' | 'archive' | null {
     if (dueMillis < this.#overdueBeforeMillis) return 'overdue';
     if (!isLongLived && this.#context.target.isArchiveBehind?.() === true) return 'archive';
-    return this.#total(({ backlogBytes }) => backlogBytes) > maxBacklogBytesOf(this.#options) ? 'verification' : null;
+    return this.#total(({ backlogBytes }) => backlogBytes) > this.#maxBacklogBytes ? 'verification' : null;
   }
 
   #total(countOf: (verifier: Verifier) => number): number {
