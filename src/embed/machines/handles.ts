@@ -1,5 +1,5 @@
 /** Makes `node.machines`, and passes the news from the node's thread to the shards. This runs in the application's thread. */
-import { queriesOfAll } from '../../apps/typed/client/machine-client.ts';
+import { wholeMachine } from '../../apps/typed/client/machine-client.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { labelOf } from '../../core/shards.ts';
 import { sharded } from '../../node/client/sharded.ts';
@@ -28,8 +28,7 @@ export class MachineHandles {
         return new EmbeddedShard(labelOf(machine, position), { ...node, thread: { caller, request, typedCode } });
       });
       this.#shards.set(name, shards);
-      const queryAll = queriesOfAll(shards);
-      return [name, Object.assign(shards.length === 1 ? shards[0]! : {}, sharded(name, shards), { queryAll })];
+      return [name, wholeMachine(sharded(name, shards))];
     });
     this.byName = Object.freeze(Object.fromEntries(handles));
     if (hasWorker) return;

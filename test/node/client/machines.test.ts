@@ -1,6 +1,7 @@
 /** Tests how a client finds the shards of a named machine, with a real scribe and with workers that are apart. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import type seatsMachine from '../../../examples/seats/seats.ts';
 import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
 import { Rig } from '../../../src/apps/testing/rig.ts';
@@ -86,6 +87,18 @@ test('a client of a machine whose shards are served by different processes', asy
       answers.map((answer) => answer.A1?.user),
       ['d', 'a'],
     );
+  });
+
+  await context.test('is told to name a shard, and can still print, copy and await the machine', async () => {
+    for (const field of ['commands', 'queries', 'watch', 'logs', 'failedTimers'] as const)
+      assert.throws(() => seats[field], { code: 'BAD_OPTION', message: /seats has 2 shards; use `\.shard\(key\)/ });
+    assert.equal(inspect({ ...seats }), inspect(await Promise.resolve(seats)));
+  });
+
+  await context.test('needs no key for a machine with one shard', async () => {
+    await client.changeMembers({ kind: 'createMachine', name: 'stalls', shards: 1 }, PATIENT);
+    const stalls = machineClient<typeof seatsMachine>(await client.machine('stalls', PATIENT));
+    assert.equal(stalls.commands.hold, stalls.shard('a').commands.hold);
   });
 
   await context.test('closes the shards with the client', async () => {

@@ -9,6 +9,7 @@
  */
 
 import { onAbort } from '../../../base/abort.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
 import { forEachShard, isSharded, SERVICE_OR_SHARDS } from '../../../node/client/by-shard.ts';
 import {
@@ -137,8 +138,11 @@ export interface MachineClient<Of extends MachineType> {
   readonly failedTimers: FailedTimers;
 }
 
-/** What `machineClient` returns for a named machine: a client for each shard, and queries that go to all shards. */
-export interface ShardedMachineClient<Of extends MachineType> extends Sharded<MachineClient<Of>> {
+/**
+ * What `machineClient` returns for a named machine: a client for each shard, and queries that go to all shards. A
+ * machine with one shard can also be called directly. With more shards, the fields of `MachineClient` throw BAD_OPTION.
+ */
+export interface ShardedMachineClient<Of extends MachineType> extends Sharded<MachineClient<Of>>, MachineClient<Of> {
   /**
    * One method for each query. It puts the query to all shards at once, and resolves with their answers by position.
    * Each answer is linearizable for its own shard, but the answers do not show one moment of the whole machine. Rejects
@@ -199,12 +203,31 @@ export function machineClient<Of extends MachineType>(
 ): MachineClient<Of> | ShardedMachineClient<Of> {
   checkArgument('service', service, SERVICE_OR_SHARDS);
   if (!isSharded(service)) return clientOf(service);
-  const clients = forEachShard(service, (shard) => clientOf<Of>(shard));
-  return { ...clients, queryAll: queriesOfAll(clients.shards) };
+  return wholeMachine(forEachShard(service, (shard) => clientOf<Of>(shard)));
+}
+
+/** Joins the clients of all shards into the client of their machine. A single shard itself becomes that client. */
+export function wholeMachine<Of extends MachineType>(machine: Sharded<MachineClient<Of>>): ShardedMachineClient<Of> {
+  const { shards } = machine;
+  const direct = shards.length === 1 ? shards[0]! : askingForKey(machine);
+  return Object.assign(direct, machine, { queryAll: queriesOfAll(shards) });
+}
+
+/** Returns a client whose fields throw. They are not enumerable, so the client can still be printed and copied. */
+function askingForKey<Of extends MachineType>({ name, shards }: Sharded<MachineClient<Of>>): MachineClient<Of> {
+  const client = {} as MachineClient<Of>;
+  for (const field of ['commands', 'queries', 'watch', 'logs', 'failedTimers'] satisfies (keyof typeof client)[]) {
+    const remedy = `use \`.shard(key).${field}\`${field === 'queries' ? ' or `.queryAll`' : ''}`;
+    const get = (): never => {
+      throw new ScriptoriumError('BAD_OPTION', `the machine ${name} has ${shards.length} shards; ${remedy}`);
+    };
+    Object.defineProperty(client, field, { get });
+  }
+  return client;
 }
 
 /** Returns the methods that put a query to all these shards. */
-export function queriesOfAll<Of extends MachineType>(
+function queriesOfAll<Of extends MachineType>(
   shards: readonly Pick<MachineClient<Of>, 'queries'>[],
 ): ShardedMachineClient<Of>['queryAll'] {
   type Query = (input: unknown, options?: CallOptions) => Promise<unknown>;
