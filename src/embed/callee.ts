@@ -4,13 +4,13 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { systemClock } from '../base/clock.ts';
-import { ScriptoriumError } from '../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { type Call, Calls, type Recipient } from '../node/client/calls.ts';
 import { EncodedCommands } from '../node/client/encoded-commands.ts';
 import type { CallOptions, ProposeOptions } from '../node/client/log-service.ts';
 import type { Proposed } from '../node/client/results.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
-import { encodeError } from './channel/errors.ts';
+import { type EncodedError, encodeError } from './channel/errors.ts';
 import {
   type ChannelMemory,
   EVEN_IF_FULL,
@@ -43,6 +43,7 @@ export class Callee<Target extends CallTarget = CallTarget> {
   readonly #calls = new Calls();
   /** The calls that wait for the worker to start. Each resolves with the milliseconds left until its deadline. */
   readonly #early = new Set<Call<number>>();
+  #whyClosed: string | null = null;
 
   constructor(
     port: MessagePort,
@@ -97,6 +98,7 @@ export class Callee<Target extends CallTarget = CallTarget> {
   }
 
   close(why: string): void {
+    this.#whyClosed = why;
     this.#calls.rejectAll(why);
   }
 
@@ -129,7 +131,7 @@ export class Callee<Target extends CallTarget = CallTarget> {
     const queries = queriesIn(Buffer.from(item.bytes));
     const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
     const refuse = (position: number, error: unknown): void =>
-      this.#post({ kind: 'error', id, position, error: encodeError(error) });
+      this.#post({ kind: 'error', id, position, error: this.#encode(error) });
     this.#withWorker(this.#optionsOf(item), (worker, left) => worker.readFor(queries, left, answer, refuse)).then(
       () => this.#aborts.delete(id),
       (error: unknown) => this.#fail(id, error),
@@ -197,7 +199,13 @@ export class Callee<Target extends CallTarget = CallTarget> {
   }
 
   #fail(id: number, error: unknown): void {
-    this.#post({ kind: 'error', id, error: encodeError(error) });
+    this.#post({ kind: 'error', id, error: this.#encode(error) });
+  }
+
+  /** A worker does not know why it was stopped, so its CLOSED gets the reason that `close` was given. */
+  #encode(error: unknown): EncodedError {
+    if (this.#whyClosed === null || !isScriptoriumError(error) || error.code !== 'CLOSED') return encodeError(error);
+    return encodeError(new ScriptoriumError('CLOSED', this.#whyClosed, { outcome: error.outcome }));
   }
 
   #post(answer: Answer): void {

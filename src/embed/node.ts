@@ -143,6 +143,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType, Machines = objec
    * Resolves when the cluster runs the code that this node was started with, in `machine` and in every shard of
    * `machines`. Without `deadlineMillis` it waits indefinitely. Do not await it before the node reports that it is ready:
    * the deploy comes only after the last node has restarted, so a rollout would never get past the first node.
+   * Like `ready`, it passes over a machine that was deleted.
    * @example node.deployed().then(() => console.log('the new rules run'), console.error);
    * @throws CHANGE_REFUSED if the deploy is refused, or an operator has replaced the code. CODE_DIFFERS at the deadline
    * or an abort; the message says what the deploy waits for. BAD_OPTION if the node is only a scribe. CLOSED.
@@ -151,7 +152,11 @@ export class EmbeddedNode<Of extends MachineType = MachineType, Machines = objec
     checkCallOptions(options);
     const { hasWorker, hasMachine } = this.#thread;
     if (!hasWorker) throw new ScriptoriumError('BAD_OPTION', 'this node is only a scribe, and has no code');
-    const ofShards = this.#named?.shards.map((shard) => shard.deployed(options)) ?? [];
+    const ofShards = (this.#named?.shards ?? []).map((shard) =>
+      shard.deployed(options).catch((error: unknown) => {
+        if (!shard.isDeleted) throw error;
+      }),
+    );
     await Promise.all(hasMachine ? [super.deployed(options), ...ofShards] : ofShards);
   }
 

@@ -79,8 +79,8 @@ export type ToShard =
   | { readonly kind: 'scribes'; readonly scribes: readonly string[] }
   | { readonly kind: 'report'; readonly id: number; readonly name: keyof Reports }
   | { readonly kind: 'fingerprints'; readonly id: number; readonly result: Fingerprints | { readonly failure: string } }
-  /** With `isOrderly`, the worker transfers its leadership first. */
-  | { readonly kind: 'stop'; readonly isOrderly: boolean };
+  /** With `isOrderly`, the worker transfers its leadership first. The calls that the stop ends are told `why`. */
+  | { readonly kind: 'stop'; readonly isOrderly: boolean; readonly why: string | undefined };
 
 /** The application's end of a channel to a shard's thread (../channel/caller.ts). */
 export interface ShardChannel {
@@ -106,7 +106,7 @@ export type ShardEvent =
   | { readonly kind: 'view'; readonly view: View }
   /** No thread serves the shard at the moment, so calls must wait. */
   | { readonly kind: 'waiting'; readonly why: string }
-  /** No thread of this process will ever serve the shard. */
+  /** No thread of this process will ever serve the shard. The code is CLOSED only if the machine was deleted. */
   | { readonly kind: 'refused'; readonly error: EncodedError };
 
 /** A message from the node's thread to the application's thread. */

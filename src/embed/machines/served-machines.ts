@@ -45,7 +45,7 @@ import type { IndexedConfiguration } from '../../net/status/status.ts';
 import { noteServedShards } from '../../node/machine/memory/memory-gauge.ts';
 import { limitBytes } from '../../node/machine/memory/process-memory.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
-import { createMachine } from '../../ops/operator/control/machines.ts';
+import { createMachine, wasMachineDeleted } from '../../ops/operator/control/machines.ts';
 import { encodeError } from '../channel/errors.ts';
 import { type MemoryQuota, planMemory } from './memory-quotas.ts';
 import type { Reports, ServedMachine, ShardEvent, ShardPlace, ShardState, ShardWorkerOptions } from './messages.ts';
@@ -300,7 +300,8 @@ export class ServedMachines {
       if (!isOver()) this.#found(progress, machine);
     } catch (cause) {
       const isRefused = isScriptoriumError(cause) && cause.code === 'CHANGE_REFUSED';
-      if (isRefused && cause.message.includes(NAME_USED_UP) && !isOver()) return this.#deleted(progress);
+      const isDeleted = isRefused && (await wasMachineDeleted(contacts, name, options).catch(() => false));
+      if (isDeleted && !isOver()) return this.#deleted(progress);
       // If another node has just created the machine with another number of shards, the next listing shows that.
       if (isRefused) await setTimeout(LOOK_MILLIS.later, null, { signal: this.#stopping.signal }).catch(() => {});
       if (isOver()) return;
@@ -372,7 +373,7 @@ export class ServedMachines {
     const message =
       `the machine ${progress.wanted.name} ${NAME_USED_UP}; take it out of this process's options, ` +
       'or give it another name there to create an empty machine';
-    for (const thread of progress.threads.values()) this.#leaving.push(thread.stop(false));
+    for (const thread of progress.threads.values()) this.#leaving.push(thread.stop(false, message));
     progress.threads.clear();
     this.#end(progress, new ScriptoriumError('CLOSED', message));
     announceChange();

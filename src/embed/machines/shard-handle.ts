@@ -21,6 +21,11 @@ import type { ShardChannel, ShardEvent } from './messages.ts';
 export class EmbeddedShard<Of extends MachineType = MachineType> extends MachineHandle<Of> {
   /** The name by which operators and log messages know the shard, such as `billing` or `seats/3`. */
   readonly label: string;
+  /**
+   * True once the node has learned that the shard's machine was deleted.
+   * @internal
+   */
+  isDeleted = false;
   readonly #parts: HandleParts;
   #port: MessagePort | null = null;
 
@@ -56,6 +61,7 @@ export class EmbeddedShard<Of extends MachineType = MachineType> extends Machine
     else if (event.kind === 'waiting') this.#disconnect(event.why);
     else {
       const error = decodeError(event.error) as ScriptoriumError;
+      this.isDeleted = error.code === 'CLOSED';
       caller.refuse(error);
       this.endWaits(shown(error));
     }

@@ -99,10 +99,10 @@ export class ShardThread {
     });
   }
 
-  /** Ends the thread for good. With `isOrderly`, the worker transfers its leadership first. */
-  async stop(isOrderly: boolean): Promise<void> {
+  /** Ends the thread for good. With `isOrderly`, the worker transfers its leadership first. Open calls are told `why`. */
+  async stop(isOrderly: boolean, why?: string): Promise<void> {
     this.#stopping.abort();
-    this.post({ kind: 'stop', isOrderly });
+    this.post({ kind: 'stop', isOrderly, why });
     const cancel = setStallAwareTimeout(systemClock, STOP_MILLIS, () => void this.#thread?.terminate());
     await this.#ended;
     cancel();

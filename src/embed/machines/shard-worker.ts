@@ -67,7 +67,7 @@ function receive(message: ToShard, starting: Promise<WorkerNode | null>): void {
   } else if (message.kind === 'credentials') credentials?.adopt(message.credentials);
   else if (message.kind === 'fingerprints') fingerprinting.get(message.id)?.(message.result);
   else if (message.kind === 'scribes') void starting.then((worker) => worker?.setScribeAddresses(message.scribes));
-  else if (message.kind === 'stop') void starting.then((worker) => end(worker, message.isOrderly));
+  else if (message.kind === 'stop') void starting.then((worker) => end(worker, message.isOrderly, message.why));
   else
     void starting
       .then((worker) => worker && reportOf(worker, message.name))
@@ -142,10 +142,10 @@ function fail(cause: unknown, worker: WorkerNode | null): null {
   return null;
 }
 
-async function end(worker: WorkerNode | null, isOrderly: boolean): Promise<void> {
+async function end(worker: WorkerNode | null, isOrderly: boolean, why?: string): Promise<void> {
   if (isEnding) return;
   isEnding = true;
-  callee?.close('the worker of the shard was stopped');
+  callee?.close(why ?? 'the worker of the shard was stopped');
   try {
     await (isOrderly ? worker?.stop() : worker?.kill());
     await discardEarlyThread();

@@ -83,6 +83,7 @@ test('nodes that start together with only named machines create them once, and r
   assert.deepEqual(await names(), ['seats']);
   assert.ok(labels.has('seats/0') && labels.has('seats/1'), 'log lines carry the label of their shard');
   await assert.rejects(tick(0), { code: 'BAD_OPTION', message: /has no `machine`/ });
+  assert.throws(() => Reflect.get(nodes[0]!.machines.seats, 'commands'), /use `\.shard\(key\)\.commands`/);
 });
 
 test('one restarted node can add `machine` and a further named machine while the others serve', async () => {
@@ -126,7 +127,13 @@ test('new code runs in every shard once all nodes have it, and a changed call wa
 });
 
 test('a deleted machine stays deleted while the nodes run, and its calls say so', async () => {
-  await asOperator((contacts) => deleteMachine(contacts, 'seats'));
+  const interrupted = nodes.map(({ machines }) => {
+    const keepCalling = async (): Promise<never> => {
+      for (;;) await machines.seats.shards[0]!.commands.step!(undefined, LONG);
+    };
+    return assert.rejects(keepCalling, { code: 'CLOSED', message: /seats was deleted/ });
+  });
+  await Promise.all([asOperator((contacts) => deleteMachine(contacts, 'seats')), ...interrupted]);
   for (const [at, node] of nodes.entries()) {
     await until('the alarm', () => node.alarms.find(({ code }) => code === 'unserved-machine'));
     await assert.rejects(counts(at), { code: 'CLOSED', message: /seats was deleted/ });
@@ -142,6 +149,7 @@ test('a node that starts with a deleted machine does not create it again, and se
   await node.ready(LONG);
   await until('the alarm', () => node.alarms.find(({ code }) => code === 'unserved-machine'));
   await announce(node, 'replay');
+  await node.deployed(LONG);
   assert.deepEqual(await names(), ['news']);
 });
 

@@ -63,6 +63,16 @@ export async function listMachines(
   return (await settledLeader(contacts, endOf(options))).status.configuration.machines ?? [];
 }
 
+/** Resolves with whether the leader's committed configuration lists `name` as the name of a deleted machine. */
+export async function wasMachineDeleted(
+  contacts: Contacts,
+  name: string,
+  options: MachineCallOptions,
+): Promise<boolean> {
+  const { deletedNames = [] } = (await settledLeader(contacts, endOf(options))).status.configuration;
+  return deletedNames.includes(name);
+}
+
 /**
  * Creates a named machine, and resolves with its entry in the list once that entry is committed. If the machine exists
  * with the same number of shards, nothing changes, not even its quota. The name of a deleted machine is refused.
