@@ -27,7 +27,7 @@ export interface ShardOptions {
   /**
    * How many bytes of disk each shard may use on each scribe. It applies when the machine is created. Change it later
    * with `scriptorium machines quota`.
-   * @defaultValue none: a shard stops when it has seven times the disk's free space
+   * @defaultValue none: a shard may fill 7/8 of the space that the other shards leave it
    */
   readonly quotaBytes?: number | undefined;
   /**
