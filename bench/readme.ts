@@ -54,7 +54,7 @@ async function measure(
     await subject!.client.ready();
     const call = await prepare(subject!.client);
     for (const queueDepth of [1, many]) {
-      console.error(`${machine}: ${queueDepth} in flight`);
+      console.error(`${machine}: queue depth ${queueDepth}`);
       const load = { queueDepth, rate: null, batch: 1, seconds, warmupSeconds };
       results.push(await runLoad({ caller: () => call, acknowledged() {} }, load));
     }
@@ -98,7 +98,7 @@ const { steps, others } = measureStores();
 const ours = steps.map(({ result }) => result);
 const theirs = (store: RegExp) => others.filter(({ load }) => store.test(load.mode)).map(({ result }) => result);
 const table = [
-  ['', 'Copies fsynced', '1 in flight, p50', `${format(MANY)} in flight`, 'their p99'],
+  ['', 'Copies fsynced', 'Queue depth 1, p50', `Queue depth ${format(MANY)}`, 'its p99'],
   Array(5).fill('---'),
   row('**Key-value store**, 256 bytes', '2 of 3', ours),
   row('etcd, 256 bytes', '2 of 3', theirs(/etcd/i)),
@@ -106,7 +106,7 @@ const table = [
   row('**Typed machine**, a counter', '2 of 3', await measure(typed('machine'), MANY, counting)),
   row('**Typed machine**, with key, timer and event', '2 of 3', await measure(typed('ledger'), MANY, holding)),
   row(
-    `**Named log**, 64 KiB, ${RECORDS_IN_FLIGHT} in flight`,
+    `**Named log**, 64 KiB, queue depth ${RECORDS_IN_FLIGHT}`,
     '2 of 3',
     await measure('scriptorium/logs', RECORDS_IN_FLIGHT, appending),
     mebibytes,
