@@ -82,3 +82,23 @@ export function outliveTerminal(): void {
     for (const descriptor of terminals) if (!isatty(descriptor)) closeSync(descriptor);
   });
 }
+
+/** Like `abortOnStopSignal`, but also aborts when the terminal closes. The command can then still clean up. */
+export function abortOnStopOrHangUp(): AbortSignal {
+  const controller = new AbortController();
+  const abort = (): void => controller.abort();
+  outliveTerminal();
+  process.once('SIGHUP', abort);
+  void waitForStopSignal().then(abort);
+  return controller.signal;
+}
+
+/**
+ * Returns the signal that ends a measurement early. The measurement outlives its terminal if its results do: in one of
+ * `reportFiles`, or because the output is redirected, as under `nohup`.
+ */
+export function stopSignalOfMeasurement(reportFiles: readonly (string | undefined)[]): AbortSignal {
+  if (process.stdout.isTTY && reportFiles.every((file) => file === undefined)) return abortOnStopOrHangUp();
+  outliveTerminal();
+  return abortOnStopSignal();
+}

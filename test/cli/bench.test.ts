@@ -79,7 +79,7 @@ test('bench compare succeeds when both reports are the same', async () => {
 test('bench compare exits with 2 when a file is not a report', async () => {
   const before = await reportOf('before.json', 10);
   const refused = await scriptorium('bench', 'compare', before, import.meta.filename);
-  assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench\.test\.js is not a report/);
+  assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench\.test\.js is incomplete, or is not a report/);
   assert.equal(refused.code, 2);
 });
 

@@ -1,11 +1,12 @@
 /** Sends SIGINT to commands that create a temporary cluster, and checks that they still remove the cluster. */
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { interrupted } from './program.ts';
+import { interrupted, start } from './program.ts';
 
 describe('a command that receives SIGINT', () => {
   const folder = temporaryDirectory();
@@ -43,4 +44,18 @@ describe('a command that receives SIGINT', () => {
     assert.notEqual(directory, '');
     assert.equal(existsSync(directory), false);
   });
+});
+
+test('bench finishes after SIGHUP if its output is redirected', async () => {
+  const folder = temporaryDirectory();
+  const child = start(
+    ...`bench --workload journal --queue-depth 8 --block-size 4k --seconds 1 --warmup-seconds 0 --dir ${folder}`.split(
+      ' ',
+    ),
+  );
+  child.stderr!.once('data', () => child.kill('SIGHUP'));
+  const [[, signal], output] = await Promise.all([once(child, 'close'), child.stdout!.toArray()]);
+  assert.equal(signal, null);
+  assert.match(output.join(''), /^queue depth 8 +4 KiB/m);
+  assert.deepEqual(readdirSync(folder), []);
 });

@@ -167,8 +167,23 @@ describe('usage', () => {
       /^cannot make .*report\.json: its parent directory does not exist$/,
     ],
     [
+      'one file for two reports',
+      ['bench', '--out', 'same', '--html', './same'],
+      /^two reports would be written to the same file/,
+    ],
+    [
+      'a time limit for an experiment',
+      ['stress', '--experiment', 'power-loss', '--seconds', '10'],
+      /^--experiment cannot be combined with --seconds/,
+    ],
+    [
+      'a number of writes without an experiment',
+      ['stress', '--writes', '10'],
+      /^--writes and --fault-count require --experiment/,
+    ],
+    [
       'a load whose batches are too large for the log',
-      ['bench', '--batch', '10000', '--block-size', '1000'],
+      ['bench', '--batch', '10000', '--block-size', '1k'],
       /^--batch with --block-size: a batch takes \d+ bytes; the limit is \d+; split it$/,
     ],
     [

@@ -69,7 +69,8 @@ export function integer<T extends number | undefined = undefined>(
     description: `${spec.description} (${minimum} to ${maximum}${unit === undefined ? '' : ` ${unit}`}${shown})`,
     defaultValue: spec.defaultValue as T,
     parse(given) {
-      const value = typeof given === 'string' && /^\d+$/.test(given) ? Number(given) : given;
+      const size = unit === 'bytes' ? bytesIn(given) : undefined;
+      const value = size ?? (typeof given === 'string' && /^\d+$/.test(given) ? Number(given) : given);
       if (typeof value !== 'number' || !Number.isSafeInteger(value)) return refuse(given, rule);
       return value < minimum || value > maximum ? refuse(given, rule) : value;
     },
@@ -301,12 +302,12 @@ export function choices<const C extends string>(spec: {
   };
 }
 
-const SIZE_UNITS = ['KiB', 'MiB', 'GiB', 'TiB'];
+const SIZE_UNITS = ['K', 'M', 'G', 'T'];
 
-/** Converts a size like `512MiB` to bytes. Returns undefined if `given` is no such size, or is 0. */
+/** Converts a size like `512MiB`, or `512m` as in fio, to bytes. Returns undefined if `given` is no such size, or is 0. */
 export function bytesIn(given: unknown): number | undefined {
-  const [, count, unit = ''] = /^(\d+) ?([KMGT]iB)$/.exec(String(given)) ?? [];
-  const bytes = Number(count) * 1024 ** (SIZE_UNITS.indexOf(unit) + 1);
+  const [, count, unit = ''] = /^(\d+) ?([KMGT])(?:iB)?$/i.exec(String(given)) ?? [];
+  const bytes = Number(count) * 1024 ** (SIZE_UNITS.indexOf(unit.toUpperCase()) + 1);
   return Number.isSafeInteger(bytes) && bytes > 0 ? bytes : undefined;
 }
 

@@ -62,7 +62,8 @@ export function differenceOf(answers: readonly Answer[], all: readonly Contender
   const now = answers[at]!;
   const old = answers[other]!;
   if (now.value === old.value) return 'unclear';
-  if (now.value === 0 || old.value === 0) return now.value === 0 ? 'worse' : 'better';
+  if (now.value === 0) return wasBusy(all[at]!) ? 'unclear' : 'worse';
+  if (old.value === 0) return wasBusy(all[other]!) ? 'unclear' : 'better';
   return DIFFERENCES[judge(now, old, 1, all[at]!, all[other]!)];
 }
 

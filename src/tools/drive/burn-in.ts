@@ -311,6 +311,9 @@ export async function runBurnIn(parent: string, load: BurnInLoad, options: BurnI
   options.note(`filling ${formatBytes(load.sizeBytes)} in ${path}, on ${deviceOf(path) ?? 'an unknown device'}`);
   if (statSync(path).dev === statSync('/').dev)
     options.note(`${parent} is on the root file system. If you meant another drive, press Ctrl+C and mount it.`);
+  // A second Ctrl+C ends the process at once. It must not wait for a drive that hangs.
+  const nameLeftover = (): void => options.note(`remove ${path} yourself`);
+  process.once('exit', nameLeftover);
   let report: BurnInReport | undefined;
   try {
     report = await new BurnIn(path, load, options).run();
@@ -318,5 +321,6 @@ export async function runBurnIn(parent: string, load: BurnInLoad, options: BurnI
   } finally {
     if (report?.verdict !== 'invalid')
       await remove().catch((error: Error) => options.note(`remove ${path} yourself: ${error.message}`));
+    process.off('exit', nameLeftover);
   }
 }

@@ -108,6 +108,7 @@ test('a search that found no rate fails a gate only if its hosts were quiet', ()
     changed({ p99Micros: 1000, noise, answers: [{ ...steady.run.answers[0]!, kind: 'within-p99', value }] });
   assert.match(failuresOf([searched(100, []), searched(0, [])], 0.9).join(), /No rate within/);
   assert.equal(gateOf([searched(100, []), searched(0, BUSY_HOSTS)], 0.9).outcome, 'too noisy');
+  assert.deepEqual(differences(searched(100, []), searched(0, BUSY_HOSTS)), ['unclear']);
   assert.equal(gateOf([searched(0, BUSY_HOSTS), searched(100, [])], 0.9).outcome, 'too noisy');
 });
 

@@ -47,7 +47,7 @@ async function read(file: string): Promise<BenchRun> {
   const run = parseRun(text);
   if (run === null)
     throw badOption(
-      `${file} is not a report written by this version of \`bench --out\`; measure again with this version`,
+      `${file} is incomplete, or is not a report written by this version of \`bench --out\`; measure again with this version`,
     );
   return run;
 }

@@ -11,7 +11,7 @@
  */
 
 import { access, constants, stat, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { allEnded } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
@@ -44,7 +44,7 @@ import { machineSubject, watchTimers } from '../../../tools/machine/target.ts';
 import { parseGoal } from '../../../tools/tune/goal.ts';
 import { describeRun } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortOnStopSignal } from '../../lifetime.ts';
+import { stopSignalOfMeasurement } from '../../lifetime.ts';
 import { clusterContacts, reachCluster } from '../../options/cluster-contacts.ts';
 import {
   address,
@@ -399,7 +399,10 @@ async function check(settings: BenchSettings): Promise<void> {
 
 /** Rejects if one of the report files cannot be written. Undefined entries are skipped. */
 export async function checkWritable(files: readonly (string | undefined)[]): Promise<void> {
-  for (const file of files.filter((path) => path !== undefined)) {
+  const named = files.filter((path) => path !== undefined);
+  if (new Set(named.map((file) => resolve(file))).size < named.length)
+    throw badOption('two reports would be written to the same file; give each its own');
+  for (const file of named) {
     const found = await stat(file).catch(() => null);
     if (found?.isDirectory()) throw badOption(`${file} is a directory: name a file for the report`);
     await making(file, access(found === null ? dirname(file) : file, constants.W_OK));
@@ -489,7 +492,7 @@ export const bench = defineCommand({
   options,
   async run(settings) {
     await check(settings);
-    const signal = abortOnStopSignal();
+    const signal = stopSignalOfMeasurement([settings.html, settings.out, settings.hlog]);
     const run = await measureWhereAsked('bench', settings, signal, measureAll);
     print(describeRun(run, settings.details));
     await writeReports(run, settings);

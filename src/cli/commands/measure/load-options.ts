@@ -15,7 +15,7 @@ export const RATE = {
 };
 
 export const BLOCK_SIZE = {
-  description: 'Size of each value written.',
+  description: 'Size of each value written, such as 256 or 4k.',
   minimum: 16,
   maximum: MAX_ENTRY_BYTES - 1024,
   unit: 'bytes',

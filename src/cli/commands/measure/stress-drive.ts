@@ -16,7 +16,7 @@ import { spaceIn } from '../../../tools/drive/records.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
 import { describeScreen, describeSentences } from '../../bench-table.ts';
 import { type Command, defineCommand, EXIT } from '../../command.ts';
-import { abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
+import { abortOnStopOrHangUp, abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
 import { badOption, bytesIn, directoryPath, filePath, integer, SSH_DESTINATION, text } from '../../options/options.ts';
 import { print, printable, runProgress } from '../../output.ts';
 import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
@@ -145,14 +145,6 @@ const hostOptions = {
   sshConfig: filePath({ description: 'Configuration file for `ssh`, to use instead of the default one.' }),
 };
 
-/** A power test needs its operator, so it also stops when its terminal closes. It still saves its report. */
-function abortWithOperator(): AbortSignal {
-  const hungUp = new AbortController();
-  outliveTerminal();
-  process.once('SIGHUP', () => hungUp.abort());
-  return AbortSignal.any([abortOnStopSignal(), hungUp.signal]);
-}
-
 const powerPageIn = ({ directory }: Reporter, run: PowerRun): Page =>
   powerPage(run, sh`scriptorium stress power-check ${directory}`);
 
@@ -195,7 +187,7 @@ const powerCut = defineCommand({
     const run = newPowerRun({ host, configuration, program }, { seed, parent: dir, blockSize, rate, seconds });
     const reporter = new Reporter(outDir ?? `power-cut-${seed}`);
     await makeEmpty(reporter.directory);
-    const signal = abortWithOperator();
+    const signal = abortOnStopOrHangUp(); // a power test needs its operator
     const { progress } = reporter;
     progress.note(`results in ${reporter.directory}`);
     let shownSecond = -1;
@@ -245,7 +237,7 @@ const powerCheck = defineCommand({
     return await concludePowerTest(
       stored.found?.records ? stored : { ...stored, ssh, load },
       reporter,
-      abortWithOperator(),
+      abortOnStopOrHangUp(),
     );
   },
 });

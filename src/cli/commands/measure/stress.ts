@@ -46,7 +46,7 @@ import type { FaultRecord } from '../../../tools/stress/timeline.ts';
 import type { OpenWorkload } from '../../../tools/stress/workload.ts';
 import { describeHeadline, describeSentences, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
+import { abortOnStopSignal, outliveTerminal, stopSignalOfMeasurement } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import { badOption, choice, choices, directoryPath, integer, type Settings, toggle } from '../../options/options.ts';
 import { dashed } from '../../options/settings.ts';
@@ -159,7 +159,7 @@ async function experiment(
     writes,
     faultCount,
     seed,
-    signal: abortOnStopSignal(),
+    signal: stopSignalOfMeasurement([]),
     onProgress: (acknowledged, injected) =>
       progress.update(`${formatCount(acknowledged)} acknowledged, ${injected} of ${faultCount} faults`),
   });
@@ -330,6 +330,18 @@ export const stress = defineCommand({
     const { seconds, seed: chosen, faults, outDir, experiment: repeated, writes, faultCount } = settings;
     if (isClusterGiven(settings) && repeated !== 'none')
       throw badOption('--experiment cannot be combined with --peers or --cluster: it starts its own cluster');
+    if (
+      repeated !== 'none' &&
+      (seconds !== undefined || outDir !== undefined || faults.length > 0 || settings.workloads.length > 0)
+    )
+      throw badOption(
+        '--experiment cannot be combined with --seconds, --faults, --workloads or --out-dir; set its length with --writes',
+      );
+    if (
+      repeated === 'none' &&
+      (writes !== options.writes.defaultValue || faultCount !== options.faultCount.defaultValue)
+    )
+      throw badOption('--writes and --fault-count require --experiment; set the length of a normal run with --seconds');
     if (settings.embedded && (isClusterGiven(settings) || repeated !== 'none'))
       throw badOption('--embedded cannot be combined with --peers, --cluster or --experiment');
     if (settings.shards > 1 && (isClusterGiven(settings) || repeated !== 'none'))

@@ -31,7 +31,7 @@ import { loadsTableOf, settingsTableOf } from '../../../tools/tune/tables.ts';
 import { type Tunable, type TuneReport, Tuning } from '../../../tools/tune/tune.ts';
 import { describeHeadline, describeScreen, describeSentences, describeTable, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortOnStopSignal } from '../../lifetime.ts';
+import { stopSignalOfMeasurement } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {
   badOption,
@@ -275,7 +275,7 @@ export const tune = defineCommand({
     }
     await checkWritable([out, html]);
     if (fleet !== null) await checkStorable(fleet).catch(failWith('Nothing was measured or changed'));
-    const signal = abortOnStopSignal();
+    const signal = stopSignalOfMeasurement([out, html]);
     let { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning).catch((error) => {
       const isLost = fleet !== null && ['UNREACHABLE', 'ABORTED'].includes(error?.code);
       throw isLost
