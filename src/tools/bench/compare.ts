@@ -78,7 +78,7 @@ export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
 const shownValue = ({ unit, value }: Answer): string => (value === 0 ? 'none' : formatIn(unit, value));
 
 const ratioOf = (answer: Answer, old: Answer): string =>
-  answer.value === 0 || old.value === 0 ? '' : (answer.value / old.value).toFixed(2);
+  answer.value === 0 || old.value === 0 ? '' : gainOf(answer, old).toFixed(2);
 
 function workOf({ run }: Contender): string {
   const { workload, mode, compressibility } = run.steps[0]!.load;
@@ -181,7 +181,7 @@ export function overviewsOf(all: readonly Contender[], share: number): Table[] {
   const baseline = all[0]!;
   return all.slice(1).map((contender) => ({
     title: `${contender.name} beside ${baseline.name}`,
-    head: ['', baseline.name, contender.name, 'ratio', share === 0 ? 'change' : 'gate', 'fewest\nsamples'],
+    head: ['', baseline.name, contender.name, 'times\nas good', share === 0 ? 'change' : 'gate', 'fewest\nsamples'],
     rows: commonAnswers([baseline, contender]).map((pair) => {
       const [old, now] = pair as [Answer, Answer];
       const isJudged = [baseline, contender].every((it) => defectOf(it, baseline) === undefined);

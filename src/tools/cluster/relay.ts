@@ -97,8 +97,10 @@ export class Relay {
     for (const socket of [near, far]) {
       socket.setNoDelay(true);
       socket.on('error', () => {}); // a 'close' event follows
-      socket.on('close', () => {
-        if (!isHeld(connection)) this.#end(connection);
+      socket.on('close', (hadError) => {
+        // After a clean close, the wire still delivers its delayed bytes, and then closes the other socket.
+        const isOver = hadError || (near.destroyed && far.destroyed);
+        if (isOver && !isHeld(connection)) this.#end(connection);
       });
     }
   }

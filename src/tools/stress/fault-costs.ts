@@ -22,7 +22,8 @@ const SILENCE = { least: 0.8, most: 4 };
 
 export const formatSeconds = (seconds: number): string => `${seconds.toFixed(2)} s`;
 
-export function explain({ name, longestGapMillis, gapEndSeconds, endSeconds, observed }: FaultRecord): Explanation {
+export function explain(fault: FaultRecord): Explanation {
+  const { name, description, longestGapMillis, gapEndSeconds, endSeconds, observed } = fault;
   const { hasNewTerm, leaders, workerStarts, scribeStarts, logBytes, snapshotBytes, electionTimeoutMillis } = observed;
   if (longestGapMillis <= OUTAGE_MILLIS)
     return { cause: 'No outage', evidence: hasNewTerm ? 'writes went on through an election' : 'the leader stayed' };
@@ -60,7 +61,10 @@ export function explain({ name, longestGapMillis, gapEndSeconds, endSeconds, obs
       evidence: `writes resumed ${formatSeconds(gapEndSeconds - endSeconds)} after its end; ${election}`,
     };
   if (name !== 'outage' && gapEndSeconds < endSeconds)
-    return { cause: 'A stall during the fault', evidence: `it ended before the fault did; ${election}` };
+    return {
+      cause: 'A stall during the fault',
+      evidence: `it ended before the fault did (${description}); ${election}`,
+    };
   return { cause: 'A stall of unknown cause', evidence: election };
 }
 

@@ -263,10 +263,7 @@ export const FAULTS = {
   'archive-cut': archiveFault('cut'),
   'archive-away': async (_cluster, random, { store }) =>
     `every request to the store failed, for ${await store.away(() => hold(random, 1_000, 8_000))}`,
-  copy: async (cluster) => {
-    await runCopy(cluster);
-    return 'a second cluster ran on a copy of the disks, until it had found that the archive is not its own';
-  },
+  copy: runCopy,
   'slow-disk': async (cluster, random) => {
     const millis = random.integer(10, 100);
     cluster.setSyncMillis(millis);

@@ -147,7 +147,7 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning' | 'de
   readonly abRun: { readonly setting: Setting; readonly verdict: Verdict } | null;
   /** The outcome of applying the best setting. Null if that was not attempted. */
   readonly applied: Applied | null;
-  /** The bottleneck of the chosen load. Null if it is unknown. */
+  /** The bottleneck of the chosen load. Null if the tuning ended before it was looked for. */
   readonly limit: Limit | null;
   readonly hardware: Hardware;
   /** Describes the errors that the user's state machine threw. Null if it threw none. */
@@ -374,7 +374,7 @@ export class Tuning {
     return subject.target({ batch, blockSize, compressibility });
   }
 
-  /** Runs the load once more to find its bottleneck. Resolves to null if the bottleneck is unknown. */
+  /** Runs the load once more to find its bottleneck. Resolves to null if the tuning has ended. */
   #limitOf(load: Load, hardware: Hardware): Promise<Limit | null> {
     const { subject, seconds, blockSize } = this.#options;
     const workload = isMachine(subject) ? 'machine' : 'append';
@@ -382,7 +382,7 @@ export class Tuning {
     const options = { ...load, ...window, mode: subject.mode, blockSize, hardware, signal: this.#signal };
     return this.#attempt(async () => {
       const { limit } = await measureTarget(subject.system, this.#targetOf(load), { ...options, workload });
-      return limit.kind === 'unknown' ? null : limit;
+      return limit;
     });
   }
 

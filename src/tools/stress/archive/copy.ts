@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { allEnded } from '../../../base/concurrency.ts';
+import { formatSpan } from '../../../base/format.ts';
 import { majority } from '../../../core/quorum.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { freePorts } from '../../../net/free-ports.ts';
@@ -18,13 +19,15 @@ import { archivedThrough, leaderStatus } from './archived.ts';
 
 /**
  * Runs the copy until each shard raises the alarm `other-history`, which says that the archive belongs to another
- * cluster. Then removes the copy.
+ * cluster. Then removes the copy. Resolves with a description for the report.
  */
-export async function runCopy(cluster: Cluster): Promise<void> {
+export async function runCopy(cluster: Cluster): Promise<string> {
   const scratch = scratchDirectory(cluster.machineDirectory);
   const copy = await layOut(cluster, scratch.path);
   try {
+    const startMillis = performance.now();
     await copyDisks(cluster, copy);
+    const paused = formatSpan(performance.now() - startMillis);
     // Wait until the original has archived an entry that the copy lacks. Without such an entry, the copy looks like a
     // cluster that has moved, and may rightly take over the archive. The original may not have archived one yet,
     // because `copyDisks` can cause an election or stall the archive's disk.
@@ -35,6 +38,7 @@ export async function runCopy(cluster: Cluster): Promise<void> {
     }, cluster.allShards);
     await copy.startAll();
     await copy.inEachShard(() => untilKeptOut(copy), copy.allShards);
+    return `a majority of the scribes stood still for ${paused} to be copied; the copy ran, and kept out of the archive`;
   } finally {
     await Promise.all([...copy.processes.values()].map((server) => server.killHard()));
     await rm(scratch.path, { recursive: true, maxRetries: 3 }); // `scratch.remove` would stall the load

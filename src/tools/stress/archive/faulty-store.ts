@@ -15,6 +15,7 @@ import {
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
+import { formatCounted } from '../../../base/format.ts';
 import { sum } from '../../../base/statistics.ts';
 import { Archive } from '../../../ops/archive/archive.ts';
 import { FOLDERS, parseSegmentKey } from '../../../ops/archive/format/names.ts';
@@ -164,7 +165,7 @@ export class FaultyStore {
     const time = await during();
     for (const { path, before } of dataBlobs.filter(isStillDamaged)) this.#replace(path, before);
     const what = `a piece of the log${ofSnapshot.length > 0 ? ' and of a snapshot' : ''} ${fault}`;
-    return dataBlobs.length === 0 ? what : `${what}; so were ${dataBlobs.length} data blobs, for ${time}`;
+    return dataBlobs.length === 0 ? what : `${what}; also ${formatCounted(dataBlobs.length, 'data blob')}, for ${time}`;
   }
 
   /** Returns false if the archive begins at its newest snapshot. Damage to that snapshot would destroy all of it. */

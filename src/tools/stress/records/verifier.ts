@@ -166,7 +166,8 @@ export class Verifier {
     return true;
   }
 
-  #checkExtent({ firstIndex, count }: Extent, records: Uint8Array, cursor: Cursor, wantedEnd: number): void {
+  #checkExtent({ dataBlob, firstIndex, count }: Extent, records: Uint8Array, cursor: Cursor, wantedEnd: number): void {
+    if (this.#missing?.dataBlob === dataBlob) this.#missing = null;
     const { batch, blockSize } = this.expected;
     const end = Math.min(firstIndex + count, wantedEnd);
     for (let index = firstIndex, at = 0; index < end; index += 1) {

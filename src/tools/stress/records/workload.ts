@@ -203,7 +203,7 @@ class RecordWorkload implements Workload {
     const slowest = most === overdue ? 'cluster' : most === archive ? 'archive' : 'verification';
     return [
       share > NOTABLE_SHARE &&
-        `${Math.round(100 * share)} % of the planned records were left out, mostly because the ${slowest} fell behind.`,
+        `${Math.round(100 * share)} % of the planned records were never sent, mostly because the ${slowest} fell behind. That can also delay “rate back”.`,
       this.#rate < SHARE_OF_MAXIMUM * (this.#maximumRate ?? 0) &&
         'The free disk space kept the load below half of the maximum.',
     ].filter((doubt) => doubt !== false);
