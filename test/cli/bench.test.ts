@@ -61,7 +61,7 @@ test('bench compare exits with 5 when a regression exceeds --fail-below', async 
   const failed = await scriptorium('bench', 'compare', before, slower, '--fail-below', '0.9');
   assert.equal(failed.code, 5, failed.stderr);
   assert.match(failed.stdout, /^Verdict +✗ Failed: after: "Latency/);
-  assert.match(failed.stdout, /^Latency, p99 +10\.2 ms +15\.2 ms +1\.49 +failed +1,200$/m);
+  assert.match(failed.stdout, /^Latency, p99 +10\.2 ms +15\.2 ms +0\.67 +failed +1,200$/m);
 });
 
 test('bench compare exits with 7 when noise leaves a result on both sides of --fail-below', async () => {

@@ -1,7 +1,7 @@
 /**
- * The load generator that `bench` and `tune` use. A load is a stream of calls, each with one or more entries. In a
- * closed loop, a fixed number of callers each wait for an answer before making the next call. In an open loop, calls
- * are due at a fixed rate, however long the answers take.
+ * The load generator that `bench`, `tune` and `stress` use. A load is a stream of calls, each with one or more entries.
+ * In a closed loop, a fixed number of callers each wait for an answer before making the next call. In an open loop,
+ * calls are due at a fixed rate, however long the answers take.
  *
  * Failed calls are counted but never retried. A retry would hide the failure, and could write an entry twice if the
  * outcome of the first call is unknown.
