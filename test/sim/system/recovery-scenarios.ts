@@ -142,12 +142,7 @@ export async function coldExport(world: World): Promise<void> {
   const site = await begin(world);
   await outgrowDisks(site);
   demand(await world.until(30_000, () => snapshot(site)), PROGRESS, () => 'no snapshot');
-  // A scribe that is short of space ignores the export's hold. The export then tells the operator to try again.
-  await exportSnapshot(site).catch(async (error) => {
-    if (error.code !== 'SNAPSHOT_REFUSED') throw error;
-    await untilArchived(site);
-    await exportSnapshot(site);
-  });
+  await exportSnapshot(site);
   await restoreExport(site);
   await site.check();
 }

@@ -10,6 +10,7 @@ import { ask, askQuorum, failure, type Peer, withPeers } from '../../../net/rpc/
 import { listSnapshots, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { type Asked, askEach, withConnection } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
+import { deadBy } from '../../../wire/data-blob.ts';
 import { newBytesOf } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';
@@ -111,9 +112,9 @@ async function dataBlobsAt(links: readonly Peer[], enough: number, index: number
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;
   const { found, lost } = findDataBlobs(answers, newestCatalog(complete));
-  // Give up if a needed data blob is missing and some scribe's catalog is newer than the snapshot. The data blob may
-  // then have been deleted on purpose, and must not be reported as lost.
-  if (lost.length > 0 && complete.length < answers.length) return null;
+  // Give up if a needed data blob is missing and a newer catalog calls it dead. It was then deleted on purpose, and must
+  // not be reported as lost. Other missing data blobs are normal with tiering, where only the archive has the old ones.
+  if (lost.some(deadBy(newestCatalog(answers)))) return null;
   const all = [...found.map((dataBlob) => [dataBlob.id, dataBlob] as const), ...lost.map((id) => [id, null] as const)];
   // A data blob's id is the index of the entry that opened it, so blobs with higher ids are newer than the snapshot.
   return new Map(all.filter(([id]) => id <= index).sort(([one], [other]) => one - other));
