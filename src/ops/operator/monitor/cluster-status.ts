@@ -134,6 +134,10 @@ export function countingAmong({ scribes, workers }: Pick<ClusterStatus, 'scribes
 const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>): readonly string[] =>
   [...(leader === null ? [] : [leader]), ...workers].map(({ address }) => address);
 
+/** Returns the address of the worker that runs in one node with the answering scribe, if there is such a worker. */
+const workerBeside = (answer: Answer): readonly string[] =>
+  'hasWorker' in answer && answer.hasWorker === true ? [workerAt(answer.address)] : [];
+
 /** Each shard takes a connection to each of its servers. Polling all shards at once would flood the servers' ports. */
 const SHARDS_AT_ONCE = 8;
 
@@ -213,7 +217,10 @@ export class ClusterWatch {
     // Scribes and workers report the workers that are connected to them. Query those workers, and then any further
     // workers that they report.
     await ask([...scribes, ...statuses().flatMap(linkedTo)]);
-    await ask(statuses().flatMap(linkedTo));
+    // A node's scribe answers before its worker has connected to any server. Query that worker too, or a rollout would
+    // take the node for ready. For the shards of named machines, the node itself reports what it does not serve yet.
+    const ofNodes = access.shard ? [] : scribes.flatMap((address) => workerBeside(answers.get(address)!));
+    await ask([...statuses().flatMap(linkedTo), ...ofNodes]);
     const elsewhere = new Map<string, Answer>();
     for (const address of listed)
       if (!scribes.includes(address)) {
