@@ -971,7 +971,16 @@ describe('the health checker', () => {
     const lastLineWith = (...scribes: ClusterStatus['scribes']) =>
       describeVersions(factsWith({ scribes, w2: host({ protocol: 19 }) })).at(-1)!;
     assert.match(lastLineWith(scribe('a'), silent, scribe('c')), /^a downgrade to protocol 18 is possible/);
-    assert.match(lastLineWith(scribe('a'), silent, { ...silent, scribeId: 'c' }), /^it is not known/);
+    assert.doesNotMatch(lastLineWith(scribe('a'), silent, { ...silent, scribeId: 'c' }), /downgrade/);
+  });
+
+  test('calls a downgrade possible only while an old worker is ready', () => {
+    const upgraded = host({ protocol: 19 });
+    for (const w2 of [upgraded, { notReady: 'CODE_MISSING: the runtime is too new' }]) {
+      const facts = factsWith({ w1: upgraded, w2 });
+      assert.doesNotMatch(describeVersions(facts).join(), /downgrade/);
+      assert.match(checkHealth(facts).find(({ code }) => code === 'mixed-protocols')!.message, /it is not known/);
+    }
   });
 
   test("blames this machine's clock if all servers' clocks agree", () => {

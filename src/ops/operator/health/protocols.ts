@@ -10,8 +10,8 @@ import { PROTOCOL_MIN, protocolOfConfiguration, SINCE } from '../../../wire/prot
 import { type ClusterFacts, hasChunkedSnapshot, idOf, scribesIn, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/** Returns a sentence that says whether a downgrade from the protocol `newest` is still possible. */
-function goingBack(facts: ClusterFacts, newest: number): string {
+/** Returns a sentence that says whether a downgrade from the protocol `newest` is still possible; null if unknown. */
+function goingBack(facts: ClusterFacts, newest: number): string | null {
   const { configuration, workers } = facts.cluster;
   // The configuration of a named machine's shard does not show what the log of shard 0 requires.
   const isNamedShard = serversIn(facts).some(({ shard = 0 }) => shard > 0);
@@ -26,12 +26,11 @@ function goingBack(facts: ClusterFacts, newest: number): string {
     obstacles.push('a snapshot is stored in chunks, so a downgrade to a build without chunks is not possible');
   if (obstacles.length > 0) return obstacles.join('; ');
   // Scribes that do not answer may hold a snapshot in chunks. Such a snapshot is on a quorum of scribes.
-  if (configuration === null || scribesIn(facts).length < answersForAbsence(configuration))
-    return 'it is not known whether a downgrade is possible';
-  // No status shows the runtime of the deployed code, or whether an earlier configuration listed the archive's workers.
-  const hasHadArchive = configuration.archive !== undefined || configuration.hadArchive === true;
-  const orListed = hasHadArchive ? ", or has ever listed the archive's workers in the log" : '';
-  return `a downgrade to protocol ${previous} is possible, unless this version has deployed a typed machine or named logs (as it does in a new cluster, and at the end of an upgrade)${orListed}`;
+  if (configuration === null || scribesIn(facts).length < answersForAbsence(configuration)) return null;
+  // No status shows all that the log holds, such as the runtime of the deployed code. But an old worker that is ready has
+  // applied that log.
+  const isOldReady = workers.some(({ host, notReady }) => host.protocol <= previous && notReady === null);
+  return isOldReady ? `a downgrade to protocol ${previous} is possible` : null;
 }
 
 const hasSettings = ({ machineSettings }: WorkerStatus): boolean => machineSettings !== undefined;
@@ -42,13 +41,14 @@ export function checkProtocols(facts: ClusterFacts): readonly Alarm[] {
   const older = servers.filter((server) => server.host.protocol < newest);
   if (older.length === 0) return [];
   const names = older.map((server) => `${idOf(server)} ${server.host.protocol}`).join(', ');
-  const message = `not all servers speak protocol ${newest} (${names}); ${goingBack(facts, newest)}`;
+  const downgrade = goingBack(facts, newest) ?? 'it is not known whether a downgrade is possible';
+  const message = `not all servers speak protocol ${newest} (${names}); ${downgrade}`;
   return [alarm('mixed-protocols', { subject: CLUSTER, message })];
 }
 
 /**
  * Returns one line of text for each software version in use, with the servers that run it. A last line says whether a
- * downgrade is possible, unless all servers speak the oldest protocol.
+ * downgrade is possible, if there is an older protocol and the answer is known.
  */
 export function describeVersions(facts: ClusterFacts): readonly string[] {
   const servers = serversIn(facts);
@@ -59,5 +59,6 @@ export function describeVersions(facts: ClusterFacts): readonly string[] {
   }
   const newest = Math.max(...servers.map(({ host }) => host.protocol));
   const lines = [...ids].map(([version, names]) => `version of ${[...new Set(names)].join(', ')}: ${version}`);
-  return newest > PROTOCOL_MIN ? [...lines, goingBack(facts, newest)] : lines;
+  const downgrade = newest > PROTOCOL_MIN ? goingBack(facts, newest) : null;
+  return downgrade === null ? lines : [...lines, downgrade];
 }
