@@ -11,7 +11,8 @@ import { making } from './file-errors.ts';
 export async function makeScratchDirectory(parent: string, name = 'scriptorium') {
   const prefix = join(parent, `${name}-`);
   const path = await making(`${prefix}…`, mkdtemp(prefix));
-  const remove = (): Promise<void> => rm(path, { recursive: true, force: true });
+  // A process that was just killed may still add a file, which makes the first attempt fail with ENOTEMPTY.
+  const remove = (): Promise<void> => rm(path, { recursive: true, force: true, maxRetries: 3 });
   return { path, remove, [Symbol.asyncDispose]: remove };
 }
 

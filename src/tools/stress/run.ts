@@ -30,6 +30,7 @@ import type { FaultName } from './faults.ts';
 import { trimServerLogs } from './history-files.ts';
 import { HostWatch } from './host-watch.ts';
 import { Random } from './random.ts';
+import type { ReportSaver } from './report-saver.ts';
 import { Schedule } from './schedule.ts';
 import { openInShard, sumOfStats } from './shards.ts';
 import { openStore } from './store-workload.ts';
@@ -53,8 +54,8 @@ export interface StressOptions {
   readonly onDoubt?: (doubt: string) => void;
   /** Called once a second, and when a fault begins, with one line that says where the run stands. */
   readonly onProgress?: (text: string) => void;
-  /** Stores the result so far. It is called from time to time and at an abort, one call at a time, and must not reject. */
-  readonly save?: (result: StressResult) => Promise<void>;
+  /** Gets the result so far, from time to time and at an abort. */
+  readonly saver?: ReportSaver<StressResult>;
   /** Aborting ends the run early. The calls made until then are still checked. */
   readonly signal?: AbortSignal;
 }
@@ -68,8 +69,6 @@ const PATIENCE_SECONDS = 5;
 const RATE_SAMPLE_MILLIS = 50;
 const COPIES_POLL_MILLIS = 500;
 const NOISE_SAMPLE_MILLIS = 2000;
-/** Saving stalls the clients, and takes longer as the report grows. So the pause grows with the age of the run. */
-const SAVE_PAUSE = { leastSeconds: 5, shareOfAge: 0.01 };
 
 export interface StressResult extends Readonly<HostWatch['found']> {
   /** `invalid` if the cluster broke a guarantee, `unknown` if the run could not be checked. */
@@ -114,8 +113,6 @@ class Stress {
   #timeline = new Timeline();
   #isLoading = true;
   #usualRate = 0;
-  #saved: Promise<unknown> = Promise.resolve();
-  #nextSaveSeconds = 0;
 
   constructor(options: StressOptions, target: Target) {
     this.#options = options;
@@ -166,7 +163,7 @@ class Stress {
       for (const timer of timers) clearInterval(timer);
       signal?.removeEventListener('abort', this.#save);
       this.#hosts.close();
-      await this.#saved;
+      await this.#options.saver?.settled();
       await this.#each((it) => it.close(this.#verdict === 'valid').catch((error) => this.#failCleanup(error)));
     }
     this.#step = "the removal of the run's data";
@@ -214,17 +211,10 @@ class Stress {
     };
   }
 
-  readonly #save = (): void => {
-    this.#nextSaveSeconds = Infinity;
-    this.#saved = this.#saved.then(async () => {
-      await this.#options.save?.(this.#result(false));
-      const { seconds } = this.#timeline;
-      this.#nextSaveSeconds = seconds + Math.max(SAVE_PAUSE.leastSeconds, SAVE_PAUSE.shareOfAge * seconds);
-    });
-  };
+  readonly #save = (): void => void this.#options.saver?.save(() => this.#result(false));
 
   #tick(): void {
-    if (this.#timeline.seconds >= this.#nextSaveSeconds) this.#save();
+    this.#options.saver?.saveIfDue(() => this.#result(false));
     this.#showProgress();
   }
 

@@ -14,6 +14,7 @@ import { type PowerRun, parsePowerRun } from '../../../tools/drive/power-format.
 import { judge, newPowerRun, PowerTest } from '../../../tools/drive/power-test.ts';
 import { spaceIn } from '../../../tools/drive/records.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
+import { ReportSaver } from '../../../tools/stress/report-saver.ts';
 import { describeScreen, describeSentences } from '../../bench-table.ts';
 import { type Command, defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopOrHangUp, abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
@@ -23,7 +24,6 @@ import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
 import { makeEmpty } from './stress.ts';
 
 const parent = 'stress';
-const SAVE_MILLIS = 10_000;
 
 const EXIT_CODES = {
   valid: EXIT.done,
@@ -36,43 +36,23 @@ const EXIT_CODES = {
 
 const newSeed = (): number => Math.floor(random() * 2 ** 32);
 
-/** Shows the progress of a run, and keeps its report up to date. A report that cannot be saved does not end the run. */
+/** Shows the progress of a run, and keeps its report up to date. */
 class Reporter {
   readonly progress = runProgress();
   readonly directory: string;
-  #saved = Promise.resolve(true);
-  #isResting = false;
+  readonly saver = new ReportSaver((page: Page) => this.#write(page), this.progress.note);
 
   constructor(directory: string) {
     this.directory = resolve(directory);
   }
 
-  /** Replaces both files atomically. Resolves with whether that has worked. */
-  save(page: Page): Promise<boolean> {
-    this.#saved = this.#saved.then(async (wasSaved) => {
-      try {
-        await replaceFile(join(this.directory, 'report.json'), `${JSON.stringify(page.report, null, 2)}\n`);
-        await replaceFile(join(this.directory, 'report.html'), pageOf(page));
-        return true;
-      } catch (error) {
-        if (wasSaved) this.progress.note(`the report is not saved: ${(error as Error).message}`);
-        return false;
-      }
-    });
-    return this.#saved;
-  }
-
-  saveNowAndThen(page: () => Page): void {
-    if (this.#isResting) return;
-    this.#isResting = true;
-    const wake = (): void => {
-      this.#isResting = false;
-    };
-    void this.save(page()).then(() => setTimeout(wake, SAVE_MILLIS).unref());
+  async #write(page: Page): Promise<void> {
+    await replaceFile(join(this.directory, 'report.json'), `${JSON.stringify(page.report, null, 2)}\n`);
+    await replaceFile(join(this.directory, 'report.html'), pageOf(page));
   }
 
   async finish(page: Page): Promise<void> {
-    const isSaved = await this.save(page);
+    const isSaved = await this.saver.save(() => page);
     this.progress.end();
     const where = isSaved ? `Report: ${join(this.directory, 'report.html')}` : 'The report could not be saved.';
     print(describeScreen(page, [describeSentences([...page.summary, page.subtitle]), where], 'The report'));
@@ -126,7 +106,7 @@ const burnIn = defineCommand({
       note: reporter.progress.note,
       onProgress(progress, reportSoFar) {
         reporter.progress.update(lineOf(progress, passes));
-        reporter.saveNowAndThen(() => burnInPage(reportSoFar()));
+        reporter.saver.saveIfDue(() => burnInPage(reportSoFar()));
       },
     });
     await reporter.finish(burnInPage(report));
@@ -155,7 +135,7 @@ async function concludePowerTest(run: PowerRun, reporter: Reporter, signal: Abor
     const test = new PowerTest(run); // with a new connection, because the writer's connection may be dead
     reporter.progress.note(`verifying ${formatCounted(run.acknowledged, 'record')} as soon as ${run.ssh.host} answers`);
     await test.verify(signal, (why) => reporter.progress.update(`waiting (Ctrl+C to check later): ${why}`));
-    if (await reporter.save(powerPageIn(reporter, run))) await test.cleanUp();
+    if (await reporter.saver.save(() => powerPageIn(reporter, run))) await test.cleanUp();
   }
   await reporter.finish(powerPageIn(reporter, run));
   return EXIT_CODES[judge(run).verdict];
@@ -201,9 +181,9 @@ const powerCut = defineCommand({
       progress.update(
         `${formatCounted(run.acknowledged, 'record')} acknowledged; ${Math.max(0, seconds - second)} s left`,
       );
-      reporter.saveNowAndThen(() => powerPageIn(reporter, run));
+      reporter.saver.saveIfDue(() => powerPageIn(reporter, run));
     });
-    await reporter.save(powerPageIn(reporter, run));
+    await reporter.saver.save(() => powerPageIn(reporter, run));
     return await concludePowerTest(run, reporter, signal);
   },
 });

@@ -38,6 +38,7 @@ import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
 import type { RecordOptions } from '../../../tools/stress/records/plan.ts';
 import { openRecords } from '../../../tools/stress/records/workload.ts';
 import { writeReport } from '../../../tools/stress/report-page.ts';
+import { ReportSaver } from '../../../tools/stress/report-saver.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import { openPacedStore, openStore } from '../../../tools/stress/store-workload.ts';
@@ -403,7 +404,7 @@ export const stress = defineCommand({
         progress.end();
         print(describeFault(fault));
       },
-      save: (soFar) => save(soFar).catch(({ message }) => progress.note(`the report was not updated: ${message}`)),
+      saver: new ReportSaver(save, progress.note),
     }).finally(progress.end);
     try {
       await save(result);
