@@ -7,18 +7,17 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { PACKAGE_ROOT } from '../../base/package-root.ts';
 import { VERSION } from '../../base/version.ts';
 import { S3_SDK } from '../../ops/archive/store/s3-sdk.ts';
 
-const PACKAGE = fileURLToPath(new URL('../../../..', import.meta.url));
 const BUILT_BINARY = 'build/Release/scriptorium.node';
 /** Source maps and TypeScript files, which a release does not need. */
 const NOT_RUN = /\.(?:map|[cm]?ts)$/;
-/** The pages of the manual that `scriptorium explain` prints from. */
+/** The pages of the manual that `scriptorium explain` prints from. Tools that shrink node_modules delete them. */
 const PAGES_OF_EXPLAIN = ['docs/reference/alarms.md', 'docs/reference/errors.md'];
 
 /** Returns this machine's operating system, processor and C library, such as `linux-x64-glibc`. */
@@ -36,9 +35,10 @@ function prebuiltPathOf(system: string): string {
 
 /** Returns the path of the native addon for a system, or null if this package has none for it. */
 export const addonFor = (system: string): string | null =>
-  [...(system === ownSystem() ? [join(PACKAGE, BUILT_BINARY)] : []), join(PACKAGE, prebuiltPathOf(system))].find(
-    (path) => existsSync(path),
-  ) ?? null;
+  [
+    ...(system === ownSystem() ? [join(PACKAGE_ROOT, BUILT_BINARY)] : []),
+    join(PACKAGE_ROOT, prebuiltPathOf(system)),
+  ].find((path) => existsSync(path)) ?? null;
 
 interface ArchivedFile {
   readonly path: string;
@@ -94,7 +94,7 @@ function filesBelow(source: string, path: string): ArchivedFile[] {
 function dependenciesOf(directory: string): readonly (readonly [string, string])[] {
   const manifest = join(directory, 'package.json');
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(readFileSync(manifest, 'utf8'));
-  const optional = { ...optionalDependencies, ...(directory === PACKAGE && { [S3_SDK]: '*', 'fast-check': '*' }) };
+  const optional = { ...optionalDependencies, ...(directory === PACKAGE_ROOT && { [S3_SDK]: '*', 'fast-check': '*' }) };
   return Object.keys({ ...dependencies, ...optional }).flatMap((name) => {
     const candidates = (createRequire(manifest).resolve.paths(`${name}/package.json`) ?? []).map((at) =>
       join(at, name),
@@ -107,7 +107,7 @@ function dependenciesOf(directory: string): readonly (readonly [string, string])
 }
 
 /** Whether releases include the S3 client. They do if it is installed on this machine. */
-export const hasS3 = (): boolean => dependenciesOf(PACKAGE).some(([name]) => name === S3_SDK);
+export const hasS3 = (): boolean => dependenciesOf(PACKAGE_ROOT).some(([name]) => name === S3_SDK);
 
 /**
  * Lays out `node_modules` for a release. Returns a map from each dependency's path in the release to its directory on
@@ -117,7 +117,7 @@ export const hasS3 = (): boolean => dependenciesOf(PACKAGE).some(([name]) => nam
 function layOutDependencies(): ReadonlyMap<string, string> {
   const laidOut = new Map<string, string>();
   // `scopes` lists the folders in which Node looks for this package's dependencies, the nearest first.
-  const queue = [{ directory: PACKAGE, scopes: ['node_modules'] }];
+  const queue = [{ directory: PACKAGE_ROOT, scopes: ['node_modules'] }];
   for (const { directory, scopes } of queue)
     for (const [name, found] of dependenciesOf(directory)) {
       const visible = scopes.map((scope) => laidOut.get(`${scope}/${name}`)).find((source) => source !== undefined);
@@ -155,9 +155,10 @@ export interface Release {
 export function releasesFor(home: string): (system: string) => Release {
   const made = new Map<string, Release>();
   const settings = join(home, 'settings.toml');
+  const pages = PAGES_OF_EXPLAIN.filter((path) => existsSync(join(PACKAGE_ROOT, path)));
   const make = (system: string): Release => {
     const archive = tarOf([
-      ...['package.json', 'dist/src', ...PAGES_OF_EXPLAIN].flatMap((path) => filesBelow(join(PACKAGE, path), path)),
+      ...['package.json', 'dist/src', ...pages].flatMap((path) => filesBelow(join(PACKAGE_ROOT, path), path)),
       ...[...layOutDependencies()].flatMap(([path, directory]) => filesBelow(directory, path)),
       // Put the addon at the path of a local build. The loader then takes it without having to detect the C library.
       ...filesBelow(addonFor(system)!, BUILT_BINARY),

@@ -106,6 +106,8 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   assert.match(await operator.run('fleet upgrade'), /upgraded 6 servers/);
   assert.equal((await hosts.run(vm2, sh`ls ${DIRECTORY}/scriptorium-*/releases`)).trim().split('\n').length, 1);
   assert.match(await operator.run('fleet logs --id b --lines 100'), /scribe ready/);
+  const explain = sh`cd ${DIRECTORY}/scriptorium-* && ./scriptorium explain NO_LEADER`;
+  assert.match(await hosts.run(vm3, explain), /^NO_LEADER\n.*Remedy/s);
 
   console.log('`down` asks before it destroys data, undoes faults, and leaves what is not its own');
   await refused('fleet down', 3, /"precious".*--yes/);
@@ -234,8 +236,7 @@ const POWER_LOSS = '--faults power-loss --allow-reboot';
 
 /** Builds the mutant in `folder`, and returns its main script. `fleet up` uploads the package that it is run from. */
 function makePackage(folder: string): string {
-  for (const path of ['package.json', 'dist/src', 'docs/reference'])
-    cpSync(join(ROOT, path), join(folder, path), { recursive: true });
+  for (const path of ['package.json', 'dist/src']) cpSync(join(ROOT, path), join(folder, path), { recursive: true });
   for (const path of ['node_modules', 'build']) symlinkSync(join(ROOT, path), join(folder, path));
   const { patches } = SERVER_MUTANTS.find(({ name }) => name === 'acknowledge before fsync')!;
   applyPatches(join(folder, 'dist', 'src'), patches);

@@ -2,10 +2,10 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { PACKAGE_ROOT } from '../../../base/package-root.ts';
 import { VERSION } from '../../../base/version.ts';
 import { cannotMake, making } from '../../../storage/file-errors.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -13,8 +13,7 @@ import { abortOnStopSignal } from '../../lifetime.ts';
 import { badOption, directoryPath } from '../../options/options.ts';
 import { note, print } from '../../output.ts';
 
-const PACKAGE = fileURLToPath(new URL('../../../../..', import.meta.url));
-const STARTER = join(PACKAGE, 'examples', 'starter');
+const STARTER = join(PACKAGE_ROOT, 'examples', 'starter');
 
 const SCRIPTS = {
   // The tests get a fresh folder, so that deleted tests do not run, and running copies keep their code.
@@ -40,24 +39,24 @@ const COMPILER_OPTIONS = {
  * would install whatever has its name there. The project gets a tarball of an installed package, or a link to a checkout.
  */
 async function provideThisPackage(directory: string): Promise<string> {
-  const isCheckout = existsSync(join(PACKAGE, 'scripts', 'setup.mjs'));
+  const isCheckout = existsSync(join(PACKAGE_ROOT, 'scripts', 'setup.mjs'));
   if (isCheckout) {
     note('The project links to this checkout. To use it on another computer, install the file that `npm pack` makes.');
-    return `file:${resolve(PACKAGE)}`;
+    return `file:${PACKAGE_ROOT}`;
   }
   note('Packing Scriptorium into the folder vendor…');
   const cwd = join(directory, 'vendor');
   await mkdir(cwd);
   // The flags override the user's own settings of npm.
   const flags = ['--ignore-scripts', '--pack-destination=.', '--dry-run=false', '--loglevel=error'];
-  await promisify(execFile)('npm', ['pack', ...flags, PACKAGE], { cwd }).catch((cause: Error) =>
+  await promisify(execFile)('npm', ['pack', ...flags, PACKAGE_ROOT], { cwd }).catch((cause: Error) =>
     Promise.reject(new Error(`npm could not pack this package: ${cause.message}`, { cause })),
   );
   return `file:vendor/scriptorium-${VERSION}.tgz`;
 }
 
 async function writeProject(directory: string): Promise<void> {
-  const own = JSON.parse(await readFile(join(PACKAGE, 'package.json'), 'utf8'));
+  const own = JSON.parse(await readFile(join(PACKAGE_ROOT, 'package.json'), 'utf8'));
   const testedVersionsOf = (...names: string[]) =>
     Object.fromEntries(names.map((name) => [name, own.dependencies[name] ?? own.devDependencies[name]]));
   const writeJson = (name: string, value: object): Promise<void> =>

@@ -3,11 +3,10 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ALARM_CODES } from '../../../base/alarms/codes.ts';
 import { ERRORS, manualEntry, ScriptoriumError } from '../../../base/errors.ts';
+import { PACKAGE_ROOT } from '../../../base/package-root.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, text } from '../../options/options.ts';
 import { print } from '../../output.ts';
-
-const PACKAGE = join(import.meta.dirname, '../../../../..');
 
 const codeOption = text({ placeholder: 'code', rule: 'not empty', test: (value) => value !== '' });
 
@@ -24,7 +23,7 @@ function unknownCode(given: string): Error {
   const hint =
     similar.length > 0
       ? `similar codes are ${similar.join(', ')}`
-      : `errors.md and alarms.md in ${join(PACKAGE, 'docs/reference')} list all codes`;
+      : `errors.md and alarms.md in ${join(PACKAGE_ROOT, 'docs/reference')} list all codes`;
   const own = 'the codes of your own services and refusals have no entry';
   return badOption(`no error or alarm has the code ${JSON.stringify(given)}; ${hint}; ${own}`);
 }
@@ -46,7 +45,7 @@ export function explanationOf(given: string): string {
   const wanted = given.slice(given.indexOf('#') + 1);
   const entry = ENTRIES.find(({ code }) => code.toLowerCase() === wanted.toLowerCase());
   if (entry === undefined) throw unknownCode(wanted);
-  const file = join(PACKAGE, entry.place.split('#')[0]!);
+  const file = join(PACKAGE_ROOT, entry.place.split('#')[0]!);
   const [, rest = ''] = readPage(file).split(`\n### \`${entry.code}\`\n`);
   const notes: string[] = [];
   const body = rest
@@ -58,7 +57,7 @@ export function explanationOf(given: string): string {
       notes.push(`${mark} ${target.startsWith('#') ? file + target : join(dirname(file), target)}`);
       return `${label} ${mark}`;
     });
-  return [entry.code, '', body.trim(), '', ...notes, `From ${join(PACKAGE, entry.place)}`].join('\n');
+  return [entry.code, '', body.trim(), '', ...notes, `From ${join(PACKAGE_ROOT, entry.place)}`].join('\n');
 }
 
 export const explain = defineCommand({
