@@ -6,7 +6,6 @@ import { test } from 'node:test';
 import * as main from '../../src/index.ts';
 import * as service from '../../src/service.ts';
 import { ROOT } from '../harness/root.ts';
-import { temporaryDirectory } from '../harness/temporary.ts';
 import { compile } from './document-programs.ts';
 
 const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name) => !(name in main));
@@ -59,9 +58,9 @@ function docstringExamples(ofTyped: boolean): string {
 
 test('the examples in docstrings compile', { timeout: 120_000 }, async () => {
   const programs = {
-    seats: readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
-    examples: GIVEN + docstringExamples(false),
-    'typed-examples': GIVEN_TYPED + docstringExamples(true),
+    'seats.ts': readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
+    'examples.ts': GIVEN + docstringExamples(false),
+    'typed-examples.ts': GIVEN_TYPED + docstringExamples(true),
   };
-  await compile(temporaryDirectory(), 7100, programs, { skipLibCheck: false });
+  await compile(programs, { skipLibCheck: false });
 });

@@ -5,12 +5,13 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { ROOT } from '../harness/root.ts';
+import { writeTree } from '../harness/temporary.ts';
 
 /** Matches `scriptorium` in the place of a shell command. Captures the arguments up to a comment, pipe or the like. */
 const COMMAND_LINE =
@@ -126,26 +127,43 @@ export async function walkThrough(
   );
 }
 
+/** Runs Node.js in `cwd`, and returns the lines that it has printed. Fails with its output if it exits with an error. */
+export async function runNode(cwd: string, ...args: string[]): Promise<string[]> {
+  // Without this variable, a program that uses node:test reports its failures by its exit code.
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
+  const running = promisify(execFile)(process.execPath, args, { cwd, env, timeout: 120_000, killSignal: 'SIGKILL' });
+  const { stdout } = await running.catch((error) =>
+    assert.fail(`${error.message}${error.signal ?? ''}${error.stdout}`),
+  );
+  return stdout.split('\n');
+}
+
+const COMPILER_OPTIONS = {
+  target: 'es2023',
+  module: 'nodenext',
+  types: ['node'],
+  strict: true,
+  checkJs: true,
+  rewriteRelativeImportExtensions: true,
+  rootDir: '.',
+  outDir: 'dist',
+};
+
 /**
- * Saves each program as `NAME.ts` in `folder`, with its ports moved to `basePort` and above, and compiles them. The
- * package's declaration files are the same for all programs, so only api-pages.test.ts checks those files too.
+ * Writes `files` (path to text) into a new project, compiles them into its folder `dist`, and returns the project's
+ * directory. The package's declaration files are the same for all projects, so only api-pages.test.ts checks them too.
  */
-export async function compile(
-  folder: string,
-  basePort: number,
-  programs: Readonly<Record<string, string>>,
-  { skipLibCheck = true } = {},
-): Promise<void> {
+export async function compile(files: Readonly<Record<string, string>>, { skipLibCheck = true } = {}): Promise<string> {
+  const folder = writeTree({
+    ...files,
+    'package.json': '{ "type": "module" }',
+    'tsconfig.json': JSON.stringify({ compilerOptions: { ...COMPILER_OPTIONS, skipLibCheck } }),
+  });
+  const libraries = readdirSync(join(ROOT, 'node_modules')).filter((name) => !name.startsWith('.'));
   linkPackage(folder);
-  linkDependencies(folder, ['@types/node', 'zod']);
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
-  const compilerOptions = { target: 'es2023', module: 'nodenext', strict: true, types: ['node'], skipLibCheck };
-  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-  for (const [name, text] of Object.entries(programs)) {
-    writeFileSync(join(folder, `${name}.ts`), movePorts(text, basePort));
-  }
-  const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
-  await promisify(execFile)(process.execPath, [compiler, '-p', folder]);
+  linkDependencies(folder, libraries);
+  await runNode(folder, join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'));
+  return folder;
 }
 
 /**

@@ -4,16 +4,13 @@ import { on, once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { before, test } from 'node:test';
+import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { temporaryDirectory } from '../harness/temporary.ts';
 import { compile, programsIn } from './document-programs.ts';
 import { firstLine, start, succeed } from './program.ts';
 
-const folder = temporaryDirectory();
 const [shop = ''] = programsIn('docs/guides/settings.md');
-
-before(() => compile(folder, 7100, { shop }));
+const folder = await compile({ 'shop.ts': shop });
 
 test('dev deploys the settings file of a state machine when the file is saved', async (context) => {
   const file = join(folder, 'prices.json');
