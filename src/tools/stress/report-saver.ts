@@ -1,7 +1,7 @@
 /** Keeps the report of a long run on the disk, so that an interrupted run still leaves a recent report. */
 
 /** Saving stalls the load, and takes longer as the report grows. So the pause grows with the age of the run. */
-const PAUSE = { leastMillis: 5000, shareOfAge: 0.01 };
+const PAUSE = { leastMillis: 5000, mostMillis: 60_000, shareOfAge: 0.01 };
 
 export class ReportSaver<Report> {
   readonly #write: (report: Report) => Promise<void>;
@@ -31,7 +31,8 @@ export class ReportSaver<Report> {
         return false;
       } finally {
         const now = performance.now();
-        this.#nextAt = now + Math.max(PAUSE.leastMillis, PAUSE.shareOfAge * (now - this.#beganAt));
+        const pauseMillis = Math.max(PAUSE.leastMillis, PAUSE.shareOfAge * (now - this.#beganAt));
+        this.#nextAt = now + Math.min(pauseMillis, PAUSE.mostMillis);
       }
     });
     return this.#saved;
