@@ -127,6 +127,7 @@ function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
     ? [status.logStart, status.tail, status.written, status.links]
     : [status.lease, status.snapshots];
   return (
+    (!isScribe(status) || typeof status.address === 'string') &&
     [...lists, status.workers, status.configuration?.scribes, status.history?.events].every(Array.isArray) &&
     [...parts, status.host, status.history.activity].every(isObject)
   );

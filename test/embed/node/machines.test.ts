@@ -18,6 +18,7 @@ import type { MachineType } from '../../../src/machine.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { Secret } from '../../../src/net/tls/secret.ts';
 import { deleteMachine, listMachines } from '../../../src/ops/operator/control/machines.ts';
+import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -100,6 +101,10 @@ test('a node without `machine` restarts beside a shard 0 that has one, and serve
   await node.ready(LONG);
   assert.deepEqual(await counts(1), [0, 3]);
   assert.equal((await node.status()).worker?.isIdle, true);
+  await until('a status in which the idle worker is neither a standby nor missing', async () => {
+    const { workers, unreachableWorkers } = await new ClusterWatch().pollShard({ scribes: peers, workers: [] });
+    return (workers.length === 1 && unreachableWorkers.length === 0) || undefined;
+  });
   assert.equal(await tick(0), 2);
   assert.deepEqual(await names(), ['seats', 'news'], 'a machine that the options lack is not deleted');
 });

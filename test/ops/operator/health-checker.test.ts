@@ -983,6 +983,17 @@ describe('the health checker', () => {
     }
   });
 
+  test('with an archive, calls a downgrade possible only while an old scribe is ready too', () => {
+    const configuration = { ...madeUpCluster({}).configuration!, archive: { url: '/archive' } };
+    const linesWithScribesOf = (protocol: number): string => {
+      const scribes = ['a', 'b', 'c'].map((id) => scribe(id, host({ protocol })));
+      const workers = { w1: host({ protocol: 20 }), w2: host({ protocol: 19 }) };
+      return describeVersions(factsWith({ configuration, scribes, ...workers })).join();
+    };
+    assert.match(linesWithScribesOf(19), /a downgrade to protocol 19 is possible/);
+    assert.doesNotMatch(linesWithScribesOf(20), /downgrade/);
+  });
+
   test("blames this machine's clock if all servers' clocks agree", () => {
     const clocks = ['a', 'b'].map((server) => ({ server, aheadMillis: -90_000, withinMillis: 5 }));
     assert.deepEqual(

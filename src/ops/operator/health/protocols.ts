@@ -7,7 +7,7 @@ import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { answersForAbsence } from '../../../net/rpc/objects.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration, SINCE } from '../../../wire/protocols.ts';
-import { type ClusterFacts, hasChunkedSnapshot, idOf, scribesIn, serversIn } from './facts.ts';
+import { type ClusterFacts, hasChunkedSnapshot, idOf, type ServerStatus, scribesIn, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** Returns a sentence that says whether a downgrade from the protocol `newest` is still possible; null if unknown. */
@@ -27,10 +27,12 @@ function goingBack(facts: ClusterFacts, newest: number): string | null {
   if (obstacles.length > 0) return obstacles.join('; ');
   // Scribes that do not answer may hold a snapshot in chunks. Such a snapshot is on a quorum of scribes.
   if (configuration === null || scribesIn(facts).length < answersForAbsence(configuration)) return null;
-  // No status shows all that the log holds, such as the runtime of the deployed code. But an old worker that is ready has
-  // applied that log.
-  const isOldReady = workers.some(({ host, notReady }) => host.protocol <= previous && notReady === null);
-  return isOldReady ? `a downgrade to protocol ${previous} is possible` : null;
+  // No status shows the runtime of the deployed code, but an old worker that is ready can run that code. Nor does one
+  // show whether an earlier entry listed the archive's workers, but an old scribe that is ready has accepted the log.
+  const isOldAndReady = ({ host, notReady }: ServerStatus): boolean => host.protocol <= previous && notReady === null;
+  const hasHadArchive = configuration.archive !== undefined || configuration.hadArchive === true;
+  const isShown = workers.some(isOldAndReady) && (!hasHadArchive || scribesIn(facts).some(isOldAndReady));
+  return isShown ? `a downgrade to protocol ${previous} is possible` : null;
 }
 
 const hasSettings = ({ machineSettings }: WorkerStatus): boolean => machineSettings !== undefined;

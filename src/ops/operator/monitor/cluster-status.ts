@@ -1,7 +1,7 @@
 /**
  * Collects the status of every server of a running cluster into one `ClusterStatus`. The caller needs to know only some
- * addresses: the scribes are found through the configuration, and the workers through their links to other servers.
- * Each shard of a named machine is polled in the same way, and gets a `ClusterStatus` of its own.
+ * addresses: the scribes are found through the configuration, and the workers through their links to other servers
+ * or through the scribe of their node. Each shard of a named machine is polled too, and gets a `ClusterStatus` of its own.
  *
  * The other files of this folder present that status:
  * - overview.ts summarizes it for the dashboard and `top`, with the help of charts.ts, timeline.ts and outages.ts.
@@ -138,6 +138,8 @@ const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>)
 const workerBeside = (answer: Answer): readonly string[] =>
   'hasWorker' in answer && answer.hasWorker === true ? [workerAt(answer.address)] : [];
 
+const isIdle = (answer?: Answer): boolean => answer !== undefined && 'isIdle' in answer && answer.isIdle === true;
+
 /** Each shard takes a connection to each of its servers. Polling all shards at once would flood the servers' ports. */
 const SHARDS_AT_ONCE = 8;
 
@@ -217,10 +219,14 @@ export class ClusterWatch {
     // Scribes and workers report the workers that are connected to them. Query those workers, and then any further
     // workers that they report.
     await ask([...scribes, ...statuses().flatMap(linkedTo)]);
-    // A node's scribe answers before its worker has connected to any server. Query that worker too, or a rollout would
-    // take the node for ready. For the shards of named machines, the node itself reports what it does not serve yet.
+    const linked = statuses().flatMap(linkedTo);
+    // A node's scribe answers before its worker has connected to any server. Query that worker too, or the node would
+    // look ready too early. For the shards of named machines, `awaitedShards` in the status has that purpose.
     const ofNodes = access.shard ? [] : scribes.flatMap((address) => workerBeside(answers.get(address)!));
-    await ask([...statuses().flatMap(linkedTo), ...ofNodes]);
+    const unlinked = ofNodes.filter((address) => !answers.has(address) && !linked.includes(address));
+    await ask([...linked, ...unlinked]);
+    // An idle worker without links takes no part in this shard, so it must not count as a standby.
+    for (const address of unlinked) if (isIdle(answers.get(address))) answers.delete(address);
     const elsewhere = new Map<string, Answer>();
     for (const address of listed)
       if (!scribes.includes(address)) {
