@@ -162,7 +162,13 @@ test('the secret is changed node by node', async (context) => {
   });
 
   await context.test('the old secret gives no access afterwards', async () => {
-    await untilFails(/not of this secret/, 'status', '--peers', peers.join(), ...WITH_OLD);
+    await untilFails(
+      /BAD_CERTIFICATE: a server runs at .* not of this secret/,
+      'status',
+      '--peers',
+      peers.join(),
+      ...WITH_OLD,
+    );
   });
 });
 

@@ -3,7 +3,7 @@
 const UNKNOWN_AUTHORITY = 'its certificate is of an unknown authority';
 const OTHER_SECRET = 'its certificate is not of this secret';
 /** What to do if one side has dropped the previous secret too early, or was never given the new secret. */
-const BOTH_SECRETS = 'until all servers and clients have a new secret, give the old one as the previous secret';
+const BOTH_SECRETS = 'if you are changing the secret, give the old one as the previous secret';
 
 /** The explanation for each error code that concerns certificates. "Its certificate" means the peer's certificate. */
 const REASONS: ReadonlyMap<string | undefined, string> = new Map([

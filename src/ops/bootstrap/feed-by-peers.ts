@@ -15,7 +15,7 @@ import { contactsOf } from '../operator/files/cluster-file.ts';
 import { askForCluster } from './reach-cluster.ts';
 
 /**
- * Implements `committedCommands` with the option `peers`. Even a live feed asks the peers only once: a wrong secret
+ * Implements `committedCommands` with the option `peers`. Even a live feed asks the peers only once: a wrong address
  * also gives UNREACHABLE, and waiting would hide that mistake.
  */
 export async function* feedByPeers(

@@ -55,7 +55,12 @@ export type FormingBan = 'option' | 'certificate';
 /** The result of querying a peer: it gave no usable answer, its directory is blank, or it belongs to a cluster. */
 export type Answer = Peer &
   (
-    | { readonly kind: 'silent'; readonly why: string }
+    | {
+        readonly kind: 'silent';
+        readonly why: string;
+        /** True if a server is there, but one side does not accept the other side's certificate, or lack of one. */
+        readonly isUntrusted?: boolean;
+      }
     /** `bootstrapPromise` is the id of the cluster that the peer has last promised to join; null before any promise. */
     | {
         readonly kind: 'blank';

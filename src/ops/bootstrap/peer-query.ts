@@ -17,7 +17,7 @@ import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/sta
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
 import { nameIn } from '../../net/tls/certified-name.ts';
-import { explainTls } from '../../net/tls/explain.ts';
+import { explainTls, isAboutCertificates } from '../../net/tls/explain.ts';
 import { HEX_128 } from '../../wire/fields.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import type { Answer, Peer } from './forming.ts';
@@ -74,7 +74,8 @@ async function askRunning(peer: Peer, security: Security, signal?: AbortSignal):
     if (!isScribe(status)) return { ...peer, kind: 'silent', why: 'no scribe is there' };
     return { ...peer, scribeId: status.scribeId, kind: 'formatted', clusterId: access.clusterId };
   } catch (error) {
-    return { ...peer, kind: 'silent', why: (error as Error).message };
+    const { code, message: why } = error as NodeJS.ErrnoException;
+    return { ...peer, kind: 'silent', why, isUntrusted: code === 'BAD_CERTIFICATE' };
   }
 }
 
@@ -112,8 +113,9 @@ function listenTo(peer: Peer, { credentials }: Security, signal?: AbortSignal): 
     };
     signal?.addEventListener('abort', giveUp);
     socket.on('error', (error) => {
+      const why = explainTls(error, credentials);
       // While a cluster changes over to certificates, a peer may still run without TLS.
-      silent(explainTls(error, credentials), credentials?.isOptional);
+      settle({ ...peer, kind: 'silent', why, isUntrusted: isAboutCertificates(error) }, credentials?.isOptional);
     });
     socket.on('close', () => silent('it closed the connection', !hasSecret));
     socket.once('connect', () => {

@@ -10,14 +10,25 @@ import type { Access, Security } from '../../net/security.ts';
 import type { Secret } from '../../net/tls/secret.ts';
 import { newestAmong } from '../operator/control/members.ts';
 import type { ClusterFile } from '../operator/files/cluster-file.ts';
-import { clusterAmong, describe } from './forming.ts';
+import { type Answer, clusterAmong, describe } from './forming.ts';
 import { ask, NO_CLUSTER } from './peer-query.ts';
 import { peersAt } from './peers.ts';
+
+/** A wrong secret must not look like an outage. So a peer that runs, but is not trusted, decides the error. */
+function whyNoAnswer(answers: readonly Answer[]): ScriptoriumError {
+  const untrusted = answers.flatMap((answer) => (answer.kind === 'silent' && answer.isUntrusted ? answer : []));
+  if (untrusted.length === 0) return new ScriptoriumError('UNREACHABLE', answers.map(describe).join('; '));
+  const addresses = untrusted.map(({ address }) => address).join(', ');
+  const reasons = [...new Set(untrusted.map(({ address, why }) => why.replace(`${address}: `, '')))].join('; ');
+  const message = `a server runs at ${addresses}, but the secrets or certificates do not match; check which you gave (${reasons})`;
+  return new ScriptoriumError('BAD_CERTIFICATE', message);
+}
 
 /**
  * Queries the peers once. Returns a cluster file built from the peers' answers, and an `access` for connecting to the
  * cluster: as an admin if `trust` is a secret, and otherwise with the given TLS settings. Rejects with UNREACHABLE if
- * no peer answers as a member of a cluster, or if the peers belong to different clusters.
+ * no peer answers as a member of a cluster, or if the peers belong to different clusters. Rejects with
+ * BAD_CERTIFICATE if the peers that run have another secret or authority than `trust`.
  *
  * @param option - How error messages spell the option that gave `peers`.
  */
@@ -29,8 +40,7 @@ export async function askForCluster(peers: readonly string[], trust: Secret | Se
   const asking = await securityIn(NO_CLUSTER);
   const addresses = (await expandNames(peers)).slice(0, MAX_SCRIBES);
   const answers = await Promise.all(peersAt(addresses, option).map((peer) => ask(peer, asking)));
-  if (answers.every(({ kind }) => kind === 'silent'))
-    throw new ScriptoriumError('UNREACHABLE', answers.map(describe).join('; '));
+  if (answers.every(({ kind }) => kind === 'silent')) throw whyNoAnswer(answers);
   const clusterId = clusterAmong(answers);
   if (typeof clusterId !== 'string') throw new ScriptoriumError('UNREACHABLE', clusterId.why);
   const access: Access = { clusterId, security: await securityIn(clusterId) };
