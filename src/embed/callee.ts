@@ -175,15 +175,17 @@ export class Callee<Target extends CallTarget = CallTarget> {
       });
     const deadlineMillis = await caughtUp(options);
     const end = systemClock.now() + deadlineMillis;
-    await servers.worker?.ready({ ...options, deadlineMillis });
+    await servers.worker?.ready({ ...options, deadlineMillis }).catch((error: ScriptoriumError) => {
+      const cause = isScriptoriumError(error.cause) ? error.cause.message : null;
+      throw explainDelay(error, cause ?? servers.whyNotReady() ?? 'it waits for an answer from the leader');
+    });
     // `worker.ready` can take long, and the node may have fallen behind meanwhile. So wait again until it is caught up.
     await caughtUp({ ...options, deadlineMillis: Math.max(1, Math.ceil(end - systemClock.now())) });
   }
 
   #wait<Result>({ evenIfFull: _, ...options }: ProposeOptions, begin: (call: Call<Result>) => void): Promise<Result> {
     return this.#calls.start(options, begin).catch((error: ScriptoriumError) => {
-      const why = error.code === 'DEADLINE_BEFORE_SEND' ? this.#servers.whyNotReady() : null;
-      throw why === null ? error : new ScriptoriumError(error.code, `the node was not ready in time: ${why}`);
+      throw explainDelay(error, this.#servers.whyNotReady());
     });
   }
 
@@ -213,4 +215,10 @@ export class Callee<Target extends CallTarget = CallTarget> {
     this.#frames.flush();
     this.#port.postMessage(answer);
   }
+}
+
+/** Gives a missed deadline the reason why the node is not ready. Returns any other error as it is. */
+function explainDelay(error: ScriptoriumError, why: string | null): ScriptoriumError {
+  if (error.code !== 'DEADLINE_BEFORE_SEND' || why === null) return error;
+  return new ScriptoriumError(error.code, `the node is not ready yet: ${why}`);
 }
