@@ -44,7 +44,7 @@ function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): stri
       ? 'a deeper queue was not tried'
       : keeps(goal, twice.latencyMicros)
         ? `a deeper queue adds latency and gains less than ${formatShare(WORTH)} throughput`
-        : `twice the depth does not meet ${goal?.text}`;
+        : `twice the depth does not meet ${goal?.text} (${formatMicros(twice.latencyMicros[percentileOf(goal)])})`;
   return `Queue depth ${formatCount(point.queueDepth)}: ${less}${more}.`;
 }
 

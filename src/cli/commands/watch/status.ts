@@ -218,7 +218,7 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: str
     );
   if (status.shards !== undefined)
     print(formatTable([SHARD_COLUMNS, ...status.shards.map((shard) => shardRow(shard, alarms).cells)]));
-  print(`failure tolerance: ${status.failureTolerance} (how many more voters may be lost before writes stop)`);
+  print(`failure tolerance: ${status.failureTolerance} (how many more voting scribes may be lost before writes stop)`);
   for (const line of describeServices(status.workers).lines) print(printable(aimedAt(shard, line)));
   for (const line of describeSpares(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
