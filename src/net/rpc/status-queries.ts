@@ -139,6 +139,13 @@ export function reasonAt(address: string, error: unknown): string {
   return reason.includes(hostAndPort(address)) ? reason : `${address}: ${reason}`;
 }
 
+/** Returns the message of `error` without the server's address at its start, for a text that shows the address itself. */
+export function reasonWithout(address: string, error: unknown): string {
+  const reason = error instanceof Error ? error.message : String(error);
+  const prefix = `${hostAndPort(address)}: `;
+  return reason.startsWith(prefix) ? reason.slice(prefix.length) : reason;
+}
+
 /** Makes a call that is answered with a JSON object. Returns null if the answer is anything else. */
 async function askForJson(connection: Connection, call: ClientCall, timeoutMillis: number): Promise<object | null> {
   const answer = await connection.call(call, timeoutMillis).catch((error: unknown) => {
@@ -273,6 +280,13 @@ export const leaderAmong = (workers: readonly WorkerStatus[]): WorkerStatus | nu
     (best, worker) => (worker.role === 'leader' && worker.term > (best?.term ?? -1) ? worker : best),
     null,
   );
+
+/**
+ * Returns the workers that could lead. A process with only named machines also has a worker for shard 0. That worker
+ * stops following the log once the log names a state machine, but it still answers.
+ */
+export const electableAmong = (workers: readonly WorkerStatus[]): WorkerStatus[] =>
+  workers.filter(({ isIdle, configuration }) => isIdle !== true || configuration.scribes.length > 0);
 
 /** How far the workers have read and applied the log. Each index is the highest that any worker has reported. */
 export interface Replay {

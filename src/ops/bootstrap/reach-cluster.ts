@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { expandNames } from '../../net/name-lookup.ts';
-import { askEach, refusalAmong, scribesAmong } from '../../net/rpc/status-queries.ts';
+import { askEach, reasonWithout, refusalAmong, scribesAmong } from '../../net/rpc/status-queries.ts';
 import type { Access, Security } from '../../net/security.ts';
 import type { Secret } from '../../net/tls/secret.ts';
 import { newestAmong } from '../operator/control/members.ts';
@@ -19,8 +19,8 @@ function whyNoAnswer(answers: readonly Answer[]): ScriptoriumError {
   const untrusted = answers.flatMap((answer) => (answer.kind === 'silent' && answer.isUntrusted ? answer : []));
   if (untrusted.length === 0) return new ScriptoriumError('UNREACHABLE', answers.map(describe).join('; '));
   const addresses = untrusted.map(({ address }) => address).join(', ');
-  const reasons = [...new Set(untrusted.map(({ address, why }) => why.replace(`${address}: `, '')))].join('; ');
-  const message = `a server runs at ${addresses}, but the secrets or certificates do not match; check which you gave (${reasons})`;
+  const reasons = [...new Set(untrusted.map(({ address, why }) => reasonWithout(address, why)))].join('; ');
+  const message = `a server runs at ${addresses}, but a certificate was refused (${reasons}); check the secret or certificates on both sides`;
   return new ScriptoriumError('BAD_CERTIFICATE', message);
 }
 
@@ -28,7 +28,7 @@ function whyNoAnswer(answers: readonly Answer[]): ScriptoriumError {
  * Queries the peers once. Returns a cluster file built from the peers' answers, and an `access` for connecting to the
  * cluster: as an admin if `trust` is a secret, and otherwise with the given TLS settings. Rejects with UNREACHABLE if
  * no peer answers as a member of a cluster, or if the peers belong to different clusters. Rejects with
- * BAD_CERTIFICATE if the peers that run have another secret or authority than `trust`.
+ * BAD_CERTIFICATE if the peers that run have another secret or authority than `trust`, or a certificate has expired.
  *
  * @param option - How error messages spell the option that gave `peers`.
  */

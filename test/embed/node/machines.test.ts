@@ -16,8 +16,10 @@ import { type EmbeddedMachine, type EmbeddedNode, type EmbeddedShard, startNode 
 import { NAMED_LOGS, NamedLogs } from '../../../src/logs.ts';
 import type { MachineType } from '../../../src/machine.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
+import { electableAmong } from '../../../src/net/rpc/status-queries.ts';
 import { Secret } from '../../../src/net/tls/secret.ts';
 import { deleteMachine, listMachines } from '../../../src/ops/operator/control/machines.ts';
+import { checkHasMachine } from '../../../src/ops/operator/control/shard-contacts.ts';
 import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { ROOT } from '../../harness/root.ts';
@@ -101,10 +103,12 @@ test('a node without `machine` restarts beside a shard 0 that has one, and serve
   await node.ready(LONG);
   assert.deepEqual(await counts(1), [0, 3]);
   assert.equal((await node.status()).worker?.isIdle, true);
-  await until('a status in which the idle worker is neither a standby nor missing', async () => {
-    const { workers, unreachableWorkers } = await new ClusterWatch().pollShard({ scribes: peers, workers: [] });
-    return (workers.length === 1 && unreachableWorkers.length === 0) || undefined;
+  const cluster = await until('a status in which the idle worker answers, but is no standby', async () => {
+    const status = await new ClusterWatch().poll({ scribes: peers, workers: [] });
+    return status.workers.length === nodes.length && electableAmong(status.workers).length === 1 ? status : undefined;
   });
+  const idle = cluster.workers.filter(({ isIdle }) => isIdle);
+  assert.doesNotThrow(() => checkHasMachine({ ...cluster, workers: idle }, 'shard'), 'shard 0 has a machine');
   assert.equal(await tick(0), 2);
   assert.deepEqual(await names(), ['seats', 'news'], 'a machine that the options lack is not deleted');
 });

@@ -63,6 +63,7 @@ test('a server whose status is malformed counts as unreachable', async () => {
   const lacking = [
     { ...madeUpWorker({}), history: undefined },
     { ...madeUpScribe({}), host: undefined },
+    { ...madeUpScribe({}), address: 7100 },
   ];
   for (const status of [null, 5, {}, ...lacking]) {
     const polled = new ClusterWatch().poll({ scribes: [], workers: [worker.address] });

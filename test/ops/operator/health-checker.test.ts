@@ -177,6 +177,9 @@ const alone = (detail: string, ageMillis: number): Planted => ({
   ],
 });
 
+/** The worker of a process with only named machines, after it has stopped following shard 0. */
+const DORMANT: WorkerStatus = { ...LEARNER, isIdle: true, configuration: { index: 0, scribes: [] } };
+
 /** States that look like faults, but must raise no alarm. */
 const HARMLESS: Readonly<Record<string, Planted>> = {
   'a scribe that lacks only the newest entries': {
@@ -524,6 +527,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'scribe b at b:1',
     /9/,
   ],
+  [
+    'a standby that cannot lead',
+    { workers: [...alone('worker', 5000).workers!, DORMANT] },
+    'last-worker',
+    'the cluster',
+    /only w1 is left/,
+  ],
   ['a worker that did not come back', alone('worker', 5000), 'last-worker', 'the cluster', /x has been gone for 5/],
   [
     'data blobs that fail',
@@ -737,6 +747,27 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /3 to elect$/,
   ],
   ['workers in one zone', zoned('xyz', 'x', 'x'), 'zone-holds-workers', 'the cluster', /zone x/],
+  [
+    'a second zone whose worker cannot lead',
+    { ...zoned('xyz'), w2: { ...DORMANT, zone: 'y' } },
+    'zone-holds-workers',
+    'the cluster',
+    /zone x/,
+  ],
+  [
+    'a preferred zone whose worker cannot lead',
+    {
+      ...zoned('xyz'),
+      workers: [
+        { ...LEADER, zone: 'x', leaderZone: 'z' },
+        { ...LEARNER, zone: 'y', leaderZone: 'z' },
+        { ...DORMANT, workerId: 'w3', zone: 'z', leaderZone: 'z' },
+      ],
+    },
+    'leader-zone',
+    'the cluster',
+    /no worker is in zone z/,
+  ],
   ['a worker without a zone', { ...zoned('xyz'), w2: {} }, 'no-zone', 'the cluster', /for w2$/],
   [
     "workers that disagree on the leader's zone",

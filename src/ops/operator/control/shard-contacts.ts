@@ -14,7 +14,7 @@ import {
   shardsOfMachine,
 } from '../../../core/shards.ts';
 import { hostAndPort, workerAt } from '../../../net/address.ts';
-import { askEach, askStatus, refusalAmong } from '../../../net/rpc/status-queries.ts';
+import { askEach, askStatus, electableAmong, refusalAmong } from '../../../net/rpc/status-queries.ts';
 import type { IndexedConfiguration } from '../../../net/status/status.ts';
 import { type ClusterStatus, ClusterWatch } from '../monitor/cluster-status.ts';
 import type { Contacts } from './members.ts';
@@ -89,7 +89,9 @@ export async function findShard(contacts: Contacts, name: string): Promise<Conta
  * @param option - The name of the option that chooses a shard, for the message.
  */
 export function checkHasMachine({ configuration, workers }: ClusterStatus, option: string): void {
-  if (configuration?.machines === undefined || workers.length === 0 || !workers.every(({ isIdle }) => isIdle)) return;
+  const electable = electableAmong(workers);
+  const areAllIdle = electable.length > 0 && electable.every(({ isIdle }) => isIdle);
+  if (configuration?.machines === undefined || !areAllIdle) return;
   const shards = describeShards(configuration);
   throw new ScriptoriumError(
     'BAD_OPTION',

@@ -7,6 +7,7 @@ import { type Alarm, CLUSTER, shown } from '../../../base/alarms/alarms.ts';
 import { LOST_QUORUM } from '../../../base/alarms/kinds.ts';
 import { formatBytes, formatShare, formatSpan } from '../../../base/format.ts';
 import type { MemoryUse } from '../../../core/types.ts';
+import { electableAmong } from '../../../net/rpc/status-queries.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
 import { alarmsOf } from '../../../net/status/service-checks.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
@@ -74,8 +75,8 @@ function checkAwaitedShards(facts: ClusterFacts): readonly Alarm[] {
  * missing worker is a recent `lost` event in the remaining worker's status, which records a broken link.
  */
 function checkStandby({ cluster: { workers, unreachableWorkers } }: ClusterFacts): readonly Alarm[] {
-  const [last] = workers;
-  if (last === undefined || workers.length > 1 || unreachableWorkers.length > 0) return [];
+  const [last, ...standbys] = electableAmong(workers);
+  if (last === undefined || standbys.length > 0 || unreachableWorkers.length > 0) return [];
   const lost = last.history.events.findLast(({ kind, detail }) => kind === 'lost' && detail === 'worker');
   if (lost === undefined || lost.ageMillis >= GONE_MILLIS) return [];
   const message = `worker ${lost.who} has been gone for ${formatSpan(lost.ageMillis)}, and only ${last.workerId} is left`;

@@ -4,6 +4,7 @@
  */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { describeRisk, risksOf } from '../../../core/zones.ts';
+import { electableAmong } from '../../../net/rpc/status-queries.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { zonesAmong } from '../control/layout.ts';
 import { about, type ClusterFacts, idOf, leaderIn, scribesIn, serversIn } from './facts.ts';
@@ -24,7 +25,7 @@ function checkLayout(facts: ClusterFacts): readonly Alarm[] {
       message: describeRisk(configuration, risk),
     }),
   );
-  const [zone = null, ...others] = new Set(workers.map(zoneOf));
+  const [zone = null, ...others] = new Set(electableAmong(workers).map(zoneOf));
   if (zone !== null && others.length === 0 && unreachableWorkers.length === 0)
     found.push(alarm('zone-holds-workers', { subject: CLUSTER, message: `all workers are in zone ${zone}` }));
   if (unlabelled.length > 0)
@@ -37,7 +38,8 @@ function checkLayout(facts: ClusterFacts): readonly Alarm[] {
   return found;
 }
 
-function checkLeaderZone({ cluster: { workers } }: ClusterFacts): readonly Alarm[] {
+function checkLeaderZone({ cluster }: ClusterFacts): readonly Alarm[] {
+  const workers = electableAmong(cluster.workers);
   const [wanted, ...others] = new Set(workers.map(({ leaderZone }) => leaderZone));
   const each = workers.map(({ workerId, leaderZone }) => `${workerId}: ${leaderZone ?? 'none'}`).join(', ');
   if (others.length > 0)

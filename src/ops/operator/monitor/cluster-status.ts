@@ -13,7 +13,7 @@ import type { ErrorCode } from '../../../base/errors.ts';
 import { failureTolerance, isCommitQuorum, isVoter, membersOf } from '../../../core/quorum.ts';
 import { shardsOf } from '../../../core/shards.ts';
 import type { StorageUuid } from '../../../core/types.ts';
-import { hostAndPort, workerAt } from '../../../net/address.ts';
+import { workerAt } from '../../../net/address.ts';
 import { isRefusal } from '../../../net/rpc/server-refusal.ts';
 import {
   ANYBODY,
@@ -21,6 +21,7 @@ import {
   type ClockReading,
   isScribe,
   leaderAmong,
+  reasonWithout,
 } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
@@ -138,8 +139,6 @@ const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>)
 const workerBeside = (answer: Answer): readonly string[] =>
   'hasWorker' in answer && answer.hasWorker === true ? [workerAt(answer.address)] : [];
 
-const isIdle = (answer?: Answer): boolean => answer !== undefined && 'isIdle' in answer && answer.isIdle === true;
-
 /** Each shard takes a connection to each of its servers. Polling all shards at once would flood the servers' ports. */
 const SHARDS_AT_ONCE = 8;
 
@@ -219,14 +218,10 @@ export class ClusterWatch {
     // Scribes and workers report the workers that are connected to them. Query those workers, and then any further
     // workers that they report.
     await ask([...scribes, ...statuses().flatMap(linkedTo)]);
-    const linked = statuses().flatMap(linkedTo);
     // A node's scribe answers before its worker has connected to any server. Query that worker too, or the node would
     // look ready too early. For the shards of named machines, `awaitedShards` in the status has that purpose.
     const ofNodes = access.shard ? [] : scribes.flatMap((address) => workerBeside(answers.get(address)!));
-    const unlinked = ofNodes.filter((address) => !answers.has(address) && !linked.includes(address));
-    await ask([...linked, ...unlinked]);
-    // An idle worker without links takes no part in this shard, so it must not count as a standby.
-    for (const address of unlinked) if (isIdle(answers.get(address))) answers.delete(address);
+    await ask([...statuses().flatMap(linkedTo), ...ofNodes]);
     const elsewhere = new Map<string, Answer>();
     for (const address of listed)
       if (!scribes.includes(address)) {
@@ -249,7 +244,7 @@ export class ClusterWatch {
           return status;
         })
         .catch((error: unknown) => ({
-          why: whyNot(hostAndPort(address), error),
+          why: reasonWithout(address, error),
           ...(isRefusal(error) && { refusal: error.code }),
         }))
         .finally(() => this.#asked.delete(key));
@@ -265,12 +260,6 @@ export class ClusterWatch {
 function usedBytesOf({ scribes }: ClusterStatus, shard: number): number {
   const summaries = scribes.filter(answered).flatMap(({ shards }) => (Array.isArray(shards) ? shards : []));
   return Math.max(0, ...summaries.flatMap((summary) => (summary?.shard === shard ? summary.usedBytes : [])));
-}
-
-/** Returns an error's message without the leading address, because the address is shown next to it anyway. */
-function whyNot(address: string, error: unknown): string {
-  const why = error instanceof Error ? error.message : String(error);
-  return why.startsWith(`${address}: `) ? why.slice(address.length + 2) : why;
 }
 
 /** Returns the newest configuration that any scribe or worker has reported. */
