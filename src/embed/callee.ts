@@ -220,5 +220,5 @@ export class Callee<Target extends CallTarget = CallTarget> {
 /** Gives a missed deadline the reason why the node is not ready. Returns any other error as it is. */
 function explainDelay(error: ScriptoriumError, why: string | null): ScriptoriumError {
   if (error.code !== 'DEADLINE_BEFORE_SEND' || why === null) return error;
-  return new ScriptoriumError(error.code, `the node is not ready yet: ${why}`);
+  return new ScriptoriumError(error.code, `the node is not ready yet: ${why}`, { cause: error.cause });
 }

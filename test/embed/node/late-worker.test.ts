@@ -10,7 +10,7 @@ import { checkHealth } from '../../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { LONG_DEADLINE } from './rig.ts';
+import { LONG_DEADLINE, TALLY } from './rig.ts';
 
 test("a node's worker raises an alarm until it has started", async (context) => {
   const gate = new EventEmitter();
@@ -25,7 +25,7 @@ test("a node's worker raises an alarm until it has started", async (context) => 
     const alarms = checkHealth({ cluster: await new ClusterWatch().poll({ scribes: [address], workers: [] }) });
     return alarms.flatMap(({ severity, code, subject }) => (severity === 'bad' ? `${code}: ${subject}` : []));
   };
-  const machine = { module: new URL('tally.js', import.meta.url) };
+  const machine = { module: TALLY };
   const starting = startServers({ directory: temporaryDirectory(), address, machine }, { log });
   context.after(async () => (await starting).stop());
   await once(gate, 'reached');

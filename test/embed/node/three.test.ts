@@ -88,7 +88,8 @@ test('while three nodes form a cluster', async (context) => {
   while ((await node.status()).notReady === 'it is starting') await pause(10);
 
   await context.test('a call that reaches its deadline names the missing peers', async () => {
-    const refusal = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed', message: new RegExp(peers[2]!) };
+    const message = new RegExp(`^the node is not ready yet: .*${peers[2]}`);
+    const refusal = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed', message };
     await assert.rejects(node.commands.tick(undefined, { deadlineMillis: 50 }), refusal);
     await assert.rejects(node.propose(Buffer.of(1), { deadlineMillis: 50 }), refusal);
     await assert.rejects(node.ready({ deadlineMillis: 50 }), refusal);
