@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
@@ -152,14 +152,17 @@ const COMPILER_OPTIONS = {
 /**
  * Writes `files` (path to text) into a new project, compiles them into its folder `dist`, and returns the project's
  * directory. The package's declaration files are the same for all projects, so only api-pages.test.ts checks them too.
+ * The project can import only `scriptorium` and `libraries`.
  */
-export async function compile(files: Readonly<Record<string, string>>, { skipLibCheck = true } = {}): Promise<string> {
+export async function compile(
+  files: Readonly<Record<string, string>>,
+  { skipLibCheck = true, libraries = ['@types/node', 'zod'] } = {},
+): Promise<string> {
   const folder = writeTree({
     ...files,
     'package.json': '{ "type": "module" }',
     'tsconfig.json': JSON.stringify({ compilerOptions: { ...COMPILER_OPTIONS, skipLibCheck } }),
   });
-  const libraries = readdirSync(join(ROOT, 'node_modules')).filter((name) => !name.startsWith('.'));
   linkPackage(folder);
   linkDependencies(folder, libraries);
   await runNode(folder, join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'));
