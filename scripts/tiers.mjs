@@ -78,6 +78,8 @@ const FILES = {
     'embed/process-managers',
     'examples',
     'full-disk',
+    'manual/deploy-guide',
+    'manual/dev-clients',
     'manual/snippets',
     'model',
     'native',
@@ -218,6 +220,8 @@ const QUIET = [
   // It runs the tutorial word for word, so its nodes have the default timeouts, and its calls are not retried.
   'e2e/install',
   // The same holds for the programs of the manual.
+  'manual/deploy-guide',
+  'manual/dev-clients',
   'manual/snippets',
 ];
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -12,15 +12,12 @@ import { freePorts } from '../../src/net/free-ports.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { missing } from '../harness/missing.ts';
-import { ROOT } from '../harness/root.ts';
+import { fileOn } from '../manual/snippets.ts';
 import { outputOf, project } from '../platforms/programs.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { deferred, LONG_DEADLINE, start, TALLY } from './node/rig.ts';
 
-const GUIDE = readFileSync(join(ROOT, 'docs/guides/process-managers.md'), 'utf8');
-
-/** Returns the guide's code block whose first line is a comment with this file name. */
-const fromGuide = (name: string): string => GUIDE.split(`// ${name}\n`)[1]!.split('```')[0]!;
+const fromGuide = (name: string): string => fileOn('guides/process-managers.md', name);
 
 /** An application as a user writes it first: it knows nothing of process managers. It answers with its pid. */
 async function plainApplication(files: Record<string, string> = {}) {
@@ -188,30 +185,44 @@ test('a process under pm2 exits if its node fails, and nothing listens for the e
   assert.ok((await answerAt(httpPort, first.pid)).count > first.count);
 });
 
-test(
-  "the guide's three instances under pm2 are all replaced by a restart, and keep the state",
-  PM2,
-  async (context) => {
-    const [httpPort, ...ports] = await freePorts(4);
-    const server = fromGuide('server.mjs')
-      .replaceAll(/710([123])/g, (_, place) => String(ports[place - 1]))
-      .replace('8080', String(httpPort))
-      .replace('startNode({', `startNode({ segmentBytes: ${SEGMENT_BYTES}, electionTimeoutMillis: 2000,`);
-    const folder = project({ 'server.mjs': server, 'ecosystem.config.cjs': fromGuide('ecosystem.config.cjs') });
-    writeFileSync(join(folder, 'machine.mjs'), fromGuide('machine.mjs'));
-    const pm2 = pm2In(context, folder);
-    await pm2.run('start', 'ecosystem.config.cjs');
-    const { count } = await answerAt(httpPort!);
-    const before = await pm2.online();
-    await pm2.run('restart', 'shop', '--parallel', '1');
-    const after = await pm2.online();
-    assert.equal(new Set([...before, ...after]).size, 6);
-    const silent = new Set(after);
-    await until('an answer from each instance', async () => {
-      const answer = await answerAt(httpPort!);
-      assert.ok(answer.count > count);
-      silent.delete(answer.pid);
-      return silent.size === 0 || undefined;
-    });
-  },
-);
+/** Saves the guide's files in a new project, with free ports, small segments, and a timeout that suits a busy host. */
+async function guideApplication() {
+  const [httpPort, ...ports] = await freePorts(4);
+  const server = fromGuide('server.mjs')
+    .replaceAll(/8080|710([123])/g, (_, place) => String(place === undefined ? httpPort : ports[place - 1]))
+    .replace('startNode({', `startNode({ segmentBytes: ${SEGMENT_BYTES}, electionTimeoutMillis: 2000,`);
+  const others = ['machine.mjs', 'ecosystem.config.cjs', 'primary.mjs'].map((name) => [name, fromGuide(name)]);
+  return { folder: project({ ...Object.fromEntries(others), 'server.mjs': server }), httpPort: httpPort! };
+}
+
+/** Returns the pids of three processes that have answered. Each answer must continue from the count `counted`. */
+function threeAnsweringAt(port: number, counted: number): Promise<Set<number>> {
+  const pids = new Set<number>();
+  return until('an answer from each of three processes', async () => {
+    const { pid, count } = await answerAt(port);
+    assert.ok(count > counted);
+    return pids.add(pid).size === 3 ? pids : undefined;
+  });
+}
+
+test("a restart under pm2 replaces the guide's three instances, and keeps the state", PM2, async (context) => {
+  const { folder, httpPort } = await guideApplication();
+  const pm2 = pm2In(context, folder);
+  await pm2.run('start', 'ecosystem.config.cjs');
+  const { count } = await answerAt(httpPort);
+  const before = await pm2.online();
+  await pm2.run('restart', 'shop', '--parallel', '1');
+  const after = await pm2.online();
+  assert.equal(new Set([...before, ...after]).size, 6);
+  assert.deepEqual(await threeAnsweringAt(httpPort, count), new Set(after));
+});
+
+test("the guide's primary for node:cluster replaces a child that was killed", async (context) => {
+  const { folder, httpPort } = await guideApplication();
+  const primary = spawn(process.execPath, ['primary.mjs'], { cwd: folder, detached: true, stdio: 'inherit' });
+  context.after(() => process.kill(-primary.pid!, 'SIGKILL'));
+  await threeAnsweringAt(httpPort, 0);
+  const { pid, count } = await answerAt(httpPort);
+  process.kill(pid, 'SIGKILL');
+  assert.ok(!(await threeAnsweringAt(httpPort, count)).has(pid));
+});

@@ -13,6 +13,8 @@ import { until } from '../../../src/tools/cluster/until.ts';
 import { missing } from '../../harness/missing.ts';
 import { ROOT } from '../../harness/root.ts';
 import { budget } from '../../harness/tier.ts';
+import { fileOn } from '../../manual/snippets.ts';
+import { outputOf, project } from '../../platforms/programs.ts';
 import { isolate } from '../fleet/shell.ts';
 import { type HostNumber, NAMINGS, type Naming, Network } from './network.ts';
 
@@ -214,6 +216,13 @@ class Hosts {
     if (code !== 0) throw new Error(`the program ended with ${code}`);
   }
 
+  /** Runs the short program that the guide shows, in the home directory of its host. Returns what it has printed. */
+  runSnippet(): Promise<string> {
+    const folder = project({ 'main.mjs': this.#network.translate(fileOn('guides/several-hosts.md', 'main.ts')) });
+    const atHome = [...this.#network.on(HOSTS.program!), 'env', '-C', this.#guide.path(HOSTS.program!, '.')];
+    return outputOf(...atHome, process.execPath, join(folder, 'main.mjs'));
+  }
+
   output(): string {
     return [...this.#servers].map(([id, { output }]) => `--- ${id}\n${output}`).join('\n');
   }
@@ -279,6 +288,7 @@ async function tryAll(hosts: Hosts): Promise<void> {
   await hosts.untilAllAnswer();
 
   await hosts.stopProgram();
+  assert.match(await hosts.runSnippet(), /^a majority has fsynced entry \d+$/);
 }
 
 for (const naming of budget<readonly Naming[]>(['names'], NAMINGS))

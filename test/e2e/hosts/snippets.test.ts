@@ -1,0 +1,71 @@
+/** Runs the manual's calls of `startNode` that name three hosts. The hosts are network namespaces. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
+import { compile } from '../../cli/document-programs.ts';
+import { missing } from '../../harness/missing.ts';
+import { fileOn } from '../../manual/snippets.ts';
+import { isolate } from '../fleet/shell.ts';
+import { type HostNumber, Network } from './network.ts';
+
+const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
+if (!skip) await isolate(import.meta.filename);
+
+const HOSTS = [1, 2, 3];
+const SECRET = randomBytes(32).toString('hex');
+const REPORT = `
+  await node.ready({ deadlineMillis: 120_000 });
+  console.log('members:', node.members.map(({ address }) => address).join());
+  process.send?.('ready');`;
+
+/** Returns the host name that the StatefulSet of docs/guides/containers.md gives a pod. */
+const nameOf = (host: HostNumber): string => `shop-${host - 1}`;
+
+/**
+ * Runs a program on each host, and asserts that their nodes form one cluster of `members`. The hosts share a file system,
+ * so absolute paths in the program are moved into a folder for each host.
+ *
+ * @param files - Further files of that folder, by path.
+ */
+async function assertForms(
+  members: string[],
+  programOf: (host: HostNumber) => string,
+  files: Record<string, string>,
+): Promise<void> {
+  const network = new Network('IPv4');
+  for (const host of HOSTS) network.add(host);
+  const names = HOSTS.map((host) => `10.0.0.${host} ${nameOf(host)}.shop\n`).join('');
+  const starting = HOSTS.map(async (host) => {
+    appendFileSync(`/etc/netns/vm${host}/hosts`, names);
+    const folder = await compile({ ...files, 'main.ts': programOf(host).replaceAll("'/", "'./") + REPORT });
+    const named = ['unshare', '--uts', 'sh', '-c', 'hostname "$0" && exec "$@"', nameOf(host)];
+    const within = [...network.on(host), ...named, 'env', '-C', folder, `SECRET=${SECRET}`];
+    return await ServerProcess.start([], { name: nameOf(host), program: join(folder, 'dist/main.js'), within });
+  });
+  try {
+    for (const { output } of await Promise.all(starting)) assert.ok(output.includes(`members: ${members}\n`), output);
+  } finally {
+    await Promise.allSettled(starting.map(async (server) => (await server).killHard()));
+    network.remove();
+  }
+}
+
+test('the five usual options of startNode form a cluster', { skip }, async () => {
+  const page = 'reference/node-options.md';
+  await assertForms(
+    HOSTS.map((host) => `10.0.0.${host}:7101`),
+    (host) => fileOn(page, 'server.ts').replace("address: '10.0.0.1", `address: '10.0.0.${host}`),
+    { 'machine.ts': fileOn(page, 'machine.ts') },
+  );
+});
+
+test('three pods with the same options find their addresses by their host names', { skip }, async () => {
+  await assertForms(
+    HOSTS.map((host) => `${nameOf(host)}.shop:7101`),
+    () => fileOn('guides/containers.md', 'main.ts'),
+    { 'run/secrets/shop/token': SECRET },
+  );
+});
