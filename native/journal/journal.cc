@@ -323,16 +323,16 @@ std::vector<DamagedRange> Journal::Damage() const {
   return index_.Damage();
 }
 
+// Compaction can move a durable batch to the end of the journal at any time. Compared with an earlier durable end, that
+// batch would look unwritten. So every plan reads the durable end only after it has locked the index.
 Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs) const {
-  const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
-  return PlanFrom(index_, durable_end, sublog, from_index, max_bytes, as_stubs);
+  return PlanFrom(index_, commit_->durable_end(), sublog, from_index, max_bytes, as_stubs);
 }
 
 Result<ReadPlan> Journal::PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const {
-  const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
-  return PlanThrough(index_, durable_end, sublog, last_index, max_bytes);
+  return PlanThrough(index_, commit_->durable_end(), sublog, last_index, max_bytes);
 }
 
 bool Journal::CanTruncateFrom(uint64_t sublog, uint64_t from_index) const {

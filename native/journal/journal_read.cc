@@ -43,8 +43,8 @@ Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
 
 // Updates `plan` with the current places of its batches. Returns RANGE_GONE if a planned batch has been truncated.
 Status Journal::PlanAgain(ReadPlan* plan) const {
-  const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
+  const Position durable_end = commit_->durable_end();  // PlanRead() explains why the lock comes first.
   for (ReadPlan::Piece& piece : plan->pieces) {
     const Sublog& log = index_.Find(piece.sublog);
     // Look the batch up by its first entry that is still in the log. Log compaction may have dropped earlier ones.

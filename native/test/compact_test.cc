@@ -1,5 +1,8 @@
 // Tests compaction: the journal moves live batches out of mostly unneeded segments, so that disk usage follows the
 // amount of live data.
+#include <atomic>
+#include <thread>
+
 #include "test/support/check.h"
 #include "test/support/fixture.h"
 
@@ -93,6 +96,32 @@ TEST("S46: compaction frees segments that hold one live batch each, and then sto
     CHECK(logs.journal->stats().segments <= 3);
   }
   for (uint64_t sublog = 1; sublog <= logs.quiet; ++sublog) CHECK_OK(logs.Read(sublog));
+}
+
+TEST("readers on other threads always find a durable batch while compaction moves it") {
+  // With many readers, some are waiting for the journal's mutex from before a copy is durable until the index has it.
+  constexpr int kReaders = 8;
+  for (int round = 0; round < 10; ++round) {
+    Fixture logs;
+    logs.LeaveLiveBatches(6);
+    const uint32_t segment = logs.PlaceOf(1).segment;
+    std::atomic<int> started = 0;
+    std::atomic<bool> is_over = false;
+    const auto read = [&] {
+      ++started;
+      while (!is_over) {
+        CHECK_OK(logs.journal->PlanRead(1, 1, SIZE_MAX).status());
+        CHECK_OK(logs.journal->PlanReadThrough(1, 2, SIZE_MAX).status());
+      }
+    };
+    std::vector<std::thread> readers;
+    for (int reader = 0; reader < kReaders; ++reader) readers.emplace_back(read);
+    while (started < kReaders) std::this_thread::yield();
+    logs.DropBusy();
+    is_over = true;
+    for (std::thread& reader : readers) reader.join();
+    CHECK(logs.PlaceOf(1).segment > segment);
+  }
 }
 
 TEST("S46: compaction moves batches only out of mostly unneeded segments, and moves each batch once") {
