@@ -17,7 +17,14 @@ const FEWER = {
   OPTIMIZE: budget('0', '1'),
   ASAN_OPTIONS: 'quarantine_size_mb=16:max_malloc_fill_size=0',
 };
-const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test', 'fast_path_thread_test', 'read_server_test'];
+const WITH_THREADS = [
+  'journal_test',
+  'driven_test',
+  'full_driven_test',
+  'fast_path_thread_test',
+  'read_server_test',
+  'compact_test',
+];
 
 const modes = [
   {
