@@ -1,6 +1,7 @@
 // Tests compaction: the journal moves live batches out of mostly unneeded segments, so that disk usage follows the
 // amount of live data.
 #include <atomic>
+#include <functional>
 #include <thread>
 
 #include "test/support/check.h"
@@ -51,6 +52,26 @@ struct Fixture {
     CHECK_OK(journal->TruncatePrefix(0, {busy, 1}).status());
     Finish();
   }
+  // Calls `read` again and again on other threads, while compaction moves the batch of the first quiet log.
+  void MoveWhileReading(const std::function<void()>& read) {
+    // With many readers, some are waiting for the journal's mutex from before a copy is durable until the index has it.
+    constexpr int kReaders = 8;
+    const uint32_t segment = PlaceOf(1).segment;
+    std::atomic<int> started = 0;
+    std::atomic<bool> is_over = false;
+    std::vector<std::thread> readers;
+    for (int reader = 0; reader < kReaders; ++reader) {
+      readers.emplace_back([&] {
+        ++started;
+        while (!is_over) read();
+      });
+    }
+    while (started < kReaders) std::this_thread::yield();
+    DropBusy();
+    is_over = true;
+    for (std::thread& reader : readers) reader.join();
+    CHECK(PlaceOf(1).segment > segment);
+  }
   static Bytes Quiet(uint64_t sublog) { return MakeBatch(sublog, 1, 1, 2, 40); }
   ReadPlan::Piece PlaceOf(uint64_t sublog) {
     ReadPlan::Piece piece{};
@@ -99,28 +120,28 @@ TEST("S46: compaction frees segments that hold one live batch each, and then sto
 }
 
 TEST("readers on other threads always find a durable batch while compaction moves it") {
-  // With many readers, some are waiting for the journal's mutex from before a copy is durable until the index has it.
-  constexpr int kReaders = 8;
   for (int round = 0; round < 10; ++round) {
     Fixture logs;
     logs.LeaveLiveBatches(6);
-    const uint32_t segment = logs.PlaceOf(1).segment;
-    std::atomic<int> started = 0;
-    std::atomic<bool> is_over = false;
-    const auto read = [&] {
-      ++started;
-      while (!is_over) {
-        CHECK_OK(logs.journal->PlanRead(1, 1, SIZE_MAX).status());
-        CHECK_OK(logs.journal->PlanReadThrough(1, 2, SIZE_MAX).status());
-      }
-    };
-    std::vector<std::thread> readers;
-    for (int reader = 0; reader < kReaders; ++reader) readers.emplace_back(read);
-    while (started < kReaders) std::this_thread::yield();
-    logs.DropBusy();
-    is_over = true;
-    for (std::thread& reader : readers) reader.join();
-    CHECK(logs.PlaceOf(1).segment > segment);
+    logs.MoveWhileReading([&] {
+      CHECK_OK(logs.journal->PlanRead(1, 1, SIZE_MAX).status());
+      CHECK_OK(logs.journal->PlanReadThrough(1, 2, SIZE_MAX).status());
+    });
+  }
+}
+
+TEST("a read with an outdated plan finds its batch while compaction moves that batch again") {
+  Fixture logs;
+  logs.LeaveLiveBatches(6);
+  const ReadPlan outdated = logs.journal->PlanRead(1, 1, SIZE_MAX).value();
+  const Bytes expected = Fixture::Quiet(1);
+  for (int round = 0; round < 20; ++round) {
+    logs.MoveWhileReading([&] {
+      Bytes bytes(outdated.bytes);
+      CHECK_OK(logs.journal->Read(outdated, bytes.data()));
+      CHECK(bytes == expected);
+    });
+    logs.LeaveLiveBatches(6);
   }
 }
 
