@@ -9,6 +9,8 @@ import { Callee } from '../../../src/embed/callee.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
 import { decodeError, encodeError } from '../../../src/embed/channel/errors.ts';
 import { createChannelMemory, FrameReader, type Item, isFrame } from '../../../src/embed/channel/frames.ts';
+import type { Answer } from '../../../src/embed/channel/messages.ts';
+import { WORKER_REQUESTS } from '../../../src/embed/worker-requests.ts';
 import { Calls, type Recipient } from '../../../src/node/client/calls.ts';
 import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
 import { block, deferred } from './rig.ts';
@@ -184,6 +186,23 @@ test("the node's thread answers a write only when the worker no longer reads its
   slow.resolve();
   await setImmediate();
   assert.equal(messagesIn(port2).length, 1);
+});
+
+test('ready() says what its worker waited for when the deadline passes, and keeps that cause', async () => {
+  const failureWith = async (reason: ScriptoriumError | null): Promise<Error> => {
+    const { port1, port2 } = new MessageChannel();
+    const ready = () => new Calls().start({ deadlineMillis: 1 }, (call) => reason && call.waitBecause(reason));
+    const target = { worker: { ready }, started: Promise.resolve(), until: async () => true, whyNotReady: () => null };
+    const callee = new Callee(port1, createChannelMemory(), target as never, WORKER_REQUESTS, true);
+    await callee.request({ kind: 'request', id: 1, name: 'ready', input: null, deadlineMillis: 60_000 });
+    const [answer] = messagesIn(port2) as Answer[];
+    assert.ok(answer?.kind === 'error');
+    return decodeError(answer.error);
+  };
+  const unreachable = await failureWith(new ScriptoriumError('UNREACHABLE', 'no scribe answers'));
+  assert.equal(unreachable.message, 'the node is not ready yet: no scribe answers');
+  assert.equal((unreachable.cause as ScriptoriumError).code, 'UNREACHABLE');
+  assert.equal((await failureWith(null)).message, 'the node is not ready yet: it waits for an answer from the leader');
 });
 
 test('an answer that arrives while a handler blocks the event loop is read before its deadline is checked', async () => {

@@ -107,6 +107,7 @@ test('a node without `machine` restarts beside a shard 0 that has one, and serve
     const status = await new ClusterWatch().poll({ scribes: peers, workers: [] });
     return status.workers.length === nodes.length && electableAmong(status.workers).length === 1 ? status : undefined;
   });
+  assert.deepEqual(cluster.unreachableWorkers, []);
   const idle = cluster.workers.filter(({ isIdle }) => isIdle);
   assert.doesNotThrow(() => checkHasMachine({ ...cluster, workers: idle }, 'shard'), 'shard 0 has a machine');
   assert.equal(await tick(0), 2);
