@@ -219,7 +219,7 @@ const QUIET = [
   'tools/bench/cost',
   // It runs the tutorial word for word, so its nodes have the default timeouts, and its calls are not retried.
   'e2e/install',
-  // The same holds for the programs of the manual.
+  // They run the programs of the manual as printed, and those do not retry their calls either.
   'manual/deploy-guide',
   'manual/dev-clients',
   'manual/snippets',

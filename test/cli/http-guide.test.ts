@@ -1,47 +1,35 @@
 /** Follows docs/guides/http-streams.md with curl, Python and a browser, against a cluster that `dev` runs. */
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
-import { NEEDS_BROWSER, withPage } from '../harness/browser.ts';
+import { NEEDS_BROWSER, servePage, withPage } from '../harness/browser.ts';
 import { missing } from '../harness/missing.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { linkPackage, walkThrough } from './document-programs.ts';
-import { firstLine, start } from './program.ts';
+import { type DevCluster, startDev } from './program.ts';
 
+const ONE_LOG_WORKER = ['--worker-count', '1', '--machine', 'scriptorium/logs'];
 const folder = temporaryDirectory();
-let basePort = 0;
-let dev: ChildProcess;
+let dev: DevCluster;
 
 before(async () => {
-  basePort = await reservePortBlock();
-  const flags = ['--dir', join(folder, 'data'), '--base-port', String(basePort), '--scribe-count', '1'];
-  dev = start('dev', ...flags, '--worker-count', '1', '--machine', 'scriptorium/logs');
-  await firstLine(dev);
+  dev = await startDev(join(folder, 'data'), ...ONE_LOG_WORKER);
 });
-after(async () => {
-  dev.kill('SIGTERM');
-  await once(dev, 'close');
-});
+after(() => dev[Symbol.asyncDispose]());
 
 test('curl and Python print what the guide says', { skip: missing('curl') }, async () => {
   linkPackage(folder);
-  await walkThrough('docs/guides/http-streams.md', folder, basePort, (script) => script.replace(/^.* dev .*&$/m, ''));
+  await walkThrough('docs/guides/http-streams.md', folder, dev.basePort, (script) =>
+    script.replace(/^.* dev .*&$/m, ''),
+  );
 });
 
 test('the example page shows each message once, also across reloads', NEEDS_BROWSER, async (context) => {
-  const html = readFileSync(join(ROOT, 'examples', 'stream-page.html'));
-  const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(html));
-  await once(site.listen(0, '127.0.0.1'), 'listening');
-  context.after(() => site.close());
-  const stream = `http://127.0.0.1:${basePort + 24}/v1/stream/page`;
+  const url = await servePage(context, readFileSync(join(ROOT, 'examples', 'stream-page.html'), 'utf8'));
+  const stream = `http://127.0.0.1:${dev.basePort + 24}/v1/stream/page`;
   const send = async (method: string, message: string, more = {}): Promise<string | null> => {
     const headers = { 'content-type': 'application/json', ...more };
     const answer = await fetch(stream, { method, headers, body: JSON.stringify(message) });
@@ -50,7 +38,7 @@ test('the example page shows each message once, also across reloads', NEEDS_BROW
   };
   await send('PUT', '<b>one</b>');
   await withPage(async (page) => {
-    const address = `http://127.0.0.1:${(site.address() as AddressInfo).port}/?stream=${stream}`;
+    const address = `${url}?stream=${stream}`;
     await page.goto(address);
     await page.getByText('live').waitFor();
     const offset = await send('POST', 'two');
@@ -67,20 +55,14 @@ test('the example page shows each message once, also across reloads', NEEDS_BROW
   });
 });
 
-test('dev --http-tokens admits only requests with a token', async (context) => {
+test('dev --http-tokens admits only requests with a token', async () => {
   const file = join(folder, 'tokens.json');
   const token = (await scriptorium('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
-  const port = await reservePortBlock();
-  const flags = ['--dir', join(folder, 'guarded'), '--base-port', String(port), '--http-tokens', file];
-  assert.match((await scriptorium('dev', ...flags)).stderr, /it needs --machine scriptorium\/logs/);
-  const guarded = start('dev', ...flags, '--scribe-count', '1', '--worker-count', '1', '--machine', 'scriptorium/logs');
-  const closed = once(guarded, 'close');
-  context.after(async () => {
-    guarded.kill('SIGTERM');
-    await closed;
-  });
-  await firstLine(guarded);
-  const stream = `http://127.0.0.1:${port + 24}/v1/stream/orders`;
+  const directory = join(folder, 'guarded');
+  const refused = await scriptorium('dev', '--dir', directory, '--http-tokens', file);
+  assert.match(refused.stderr, /it needs --machine scriptorium\/logs/);
+  await using guarded = await startDev(directory, '--http-tokens', file, ...ONE_LOG_WORKER);
+  const stream = `http://127.0.0.1:${guarded.basePort + 24}/v1/stream/orders`;
   assert.equal((await fetch(stream, { method: 'PUT' })).status, 401);
   assert.equal((await fetch(stream, { method: 'PUT', headers: { authorization: `Bearer ${token}` } })).status, 201);
 });

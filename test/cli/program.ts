@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { type Finished, scriptorium } from '../../src/tools/cluster/command.ts';
 import type { LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
@@ -55,4 +57,28 @@ export async function firstLine(child: ChildProcess): Promise<string> {
   });
   const [line] = await Promise.race([once(lines, 'line'), ended]);
   return line;
+}
+
+/** A cluster that `scriptorium dev` runs. Disposal stops it. */
+export interface DevCluster extends AsyncDisposable {
+  readonly child: ChildProcess;
+  readonly basePort: number;
+  readonly clusterFile: string;
+}
+
+/** Starts `scriptorium dev` with one scribe on free ports, and waits until the cluster serves. */
+export async function startDev(directory: string, ...flags: readonly string[]): Promise<DevCluster> {
+  const basePort = await reservePortBlock();
+  const child = start('dev', '--dir', directory, '--base-port', String(basePort), '--scribe-count', '1', ...flags);
+  const closed = once(child, 'close');
+  await firstLine(child);
+  return {
+    child,
+    basePort,
+    clusterFile: join(directory, 'cluster.json'),
+    async [Symbol.asyncDispose]() {
+      child.kill('SIGTERM');
+      await closed;
+    },
+  };
 }

@@ -1,6 +1,10 @@
 /** Opens pages in the Chromium that is on the PATH. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { TestContext } from 'node:test';
 import { chromium, type Page } from 'playwright-core';
 import { missing } from './missing.ts';
 
@@ -16,4 +20,12 @@ export async function withPage(use: (page: Page) => Promise<void>): Promise<void
   page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
   // An error of the page explains a failed test better than the timeout that follows from it.
   await use(page).finally(() => assert.deepEqual(errors, []));
+}
+
+/** Serves one page until the test ends. Returns its URL. */
+export async function servePage(context: TestContext, html: string): Promise<string> {
+  const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(html));
+  await once(site.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => site.close());
+  return `http://127.0.0.1:${(site.address() as AddressInfo).port}/`;
 }

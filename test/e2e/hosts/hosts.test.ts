@@ -10,13 +10,12 @@ import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { PROGRAM, ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { missing } from '../../harness/missing.ts';
 import { ROOT } from '../../harness/root.ts';
 import { budget } from '../../harness/tier.ts';
 import { fileOn } from '../../manual/snippets.ts';
 import { outputOf, project } from '../../platforms/programs.ts';
 import { isolate } from '../fleet/shell.ts';
-import { type HostNumber, NAMINGS, type Naming, Network } from './network.ts';
+import { type HostNumber, NAMINGS, type Naming, NEEDS_NAMESPACES, Network } from './network.ts';
 
 // Carries out the commands of docs/guides/several-hosts.md, each on the host where the guide has it run.
 
@@ -251,8 +250,7 @@ class Hosts {
   }
 }
 
-const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
-if (!skip) await isolate(import.meta.filename);
+if (!NEEDS_NAMESPACES.skip) await isolate(import.meta.filename);
 
 async function tryAll(hosts: Hosts): Promise<void> {
   const begin = (what: string): void => console.log(`  ${what}`);
@@ -292,7 +290,7 @@ async function tryAll(hosts: Hosts): Promise<void> {
 }
 
 for (const naming of budget<readonly Naming[]>(['names'], NAMINGS))
-  test(`the guide for several hosts works with ${naming}`, { skip }, async () => {
+  test(`the guide for several hosts works with ${naming}`, NEEDS_NAMESPACES, async () => {
     const scratch = scratchDirectory();
     const network = new Network(naming);
     const hosts = new Hosts(network, scratch.path);

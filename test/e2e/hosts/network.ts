@@ -1,7 +1,12 @@
 /** Hosts on one network, each a network namespace with its own address. This process must have called `isolate`. */
 
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { missing } from '../../harness/missing.ts';
 import { addSwitch, plugIn, sh, unplug } from '../fleet/shell.ts';
+
+export const NEEDS_NAMESPACES = {
+  skip: (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip'),
+};
 
 /** How the hosts are called in commands: by address, or by a name that each host looks up in its `/etc/hosts`. */
 export const NAMINGS = ['IPv4', 'IPv6', 'names'] as const;

@@ -17,10 +17,9 @@ import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { missing } from '../../harness/missing.ts';
 import { budget } from '../../harness/tier.ts';
 import { isolate, sh } from '../fleet/shell.ts';
-import { GROUP_NAME, type HostNumber, Network } from './network.ts';
+import { GROUP_NAME, type HostNumber, NEEDS_NAMESPACES, Network } from './network.ts';
 
 const ADMIN_PORT = 7190;
 const WRITERS = 2;
@@ -173,12 +172,11 @@ async function replaceAll(operator: Operator): Promise<void> {
   );
 }
 
-const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
-if (!skip) await isolate(import.meta.filename);
+if (!NEEDS_NAMESPACES.skip) await isolate(import.meta.filename);
 
 for (const listing of budget<readonly Listing[]>(['one DNS name'], ['one DNS name', 'lists of addresses']))
   test(`with ${listing}, all hosts are replaced under load, and no acknowledged write is lost`, {
-    skip,
+    ...NEEDS_NAMESPACES,
   }, async () => {
     const scratch = scratchDirectory();
     const network = new Network('IPv4');

@@ -6,13 +6,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import { compile } from '../../cli/document-programs.ts';
-import { missing } from '../../harness/missing.ts';
 import { fileOn } from '../../manual/snippets.ts';
 import { isolate } from '../fleet/shell.ts';
-import { type HostNumber, Network } from './network.ts';
+import { type HostNumber, NEEDS_NAMESPACES, Network } from './network.ts';
 
-const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
-if (!skip) await isolate(import.meta.filename);
+if (!NEEDS_NAMESPACES.skip) await isolate(import.meta.filename);
 
 const HOSTS = [1, 2, 3];
 const SECRET = randomBytes(32).toString('hex');
@@ -53,7 +51,7 @@ async function assertForms(
   }
 }
 
-test('the five usual options of startNode form a cluster', { skip }, async () => {
+test('the five usual options of startNode form a cluster', NEEDS_NAMESPACES, async () => {
   const page = 'reference/node-options.md';
   await assertForms(
     HOSTS.map((host) => `10.0.0.${host}:7101`),
@@ -62,7 +60,7 @@ test('the five usual options of startNode form a cluster', { skip }, async () =>
   );
 });
 
-test('three pods with the same options find their addresses by their host names', { skip }, async () => {
+test('three pods with the same options find their addresses by their host names', NEEDS_NAMESPACES, async () => {
   await assertForms(
     HOSTS.map((host) => `${nameOf(host)}.shop:7101`),
     () => fileOn('guides/containers.md', 'main.ts'),
