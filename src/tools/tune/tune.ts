@@ -187,7 +187,7 @@ const MIN_ROUNDS = 3;
 const CALLS_IN_WINDOW = 4;
 /** The length of the unmeasured warm-up before each window, as a share of the window. */
 const SETTLING_PART = 0.4;
-/** The duration of the extra run that finds the bottleneck, as a share of the total duration. */
+/** The duration of an extra run that finds a bottleneck, as a share of the total duration. */
 const LIMIT_PART = 0.01;
 
 const BATCHES = [1, 8, 64, 512];
@@ -310,7 +310,9 @@ export class Tuning {
     const twice = points.find((it) => isSameLoad(it, { ...choice.point, queueDepth: 2 * choice.point.queueDepth }));
     const tried = twice !== undefined && keeps(goal, twice.latencyMicros) ? twice : choice.point;
     this.#fitWindowTo(tried.latencyMicros.p50);
-    const limit = await this.#limitOf(choice.point, hardware);
+    // Either load may be recommended in the end. Find the limits of both now, while no setting has been changed.
+    const limits = new Map<Point, Limit | null>();
+    for (const point of new Set([choice.point, tried])) limits.set(point, await this.#limitOf(point, hardware));
     const { settings, abRun } = await this.#compareSettings(tried);
     const thrown = (subject.errors && describeErrors(subject.errors)) || null;
     const applied = abRun?.verdict.kind === 'behind' && thrown === null ? await this.apply(tried, abRun.setting) : null;
@@ -327,7 +329,7 @@ export class Tuning {
       blockSize,
       points,
       choice: { ...choice, point: chosen },
-      limit,
+      limit: limits.get(chosen) ?? null,
       hardware,
       thrown,
       absences: absencesIn(hardware, used),

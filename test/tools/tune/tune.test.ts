@@ -1,7 +1,7 @@
 /** Tests what `tune` concludes from measurements. The measurements are made up, so that the right answer is known. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/statistics.ts';
 import { describeTuning } from '../../../src/cli/commands/measure/tune.ts';
@@ -135,9 +135,9 @@ const refuse = (): never => {
 
 /**
  * Tunes a subject that answers at once, and fails at its first change of settings. Every tuning gets that far, and has
- * a result by then, however slowly this process runs.
+ * a result by then, however slowly this process runs. `changed` replaces parts of the subject.
  */
-function tuneFailing(
+function tuneMadeUp(
   failures: unknown[],
   observed: Partial<Tunable['system']> = {},
   changed: Partial<Tunable> = {},
@@ -166,7 +166,7 @@ function tuneFailing(
 }
 
 const failures: unknown[] = [];
-const measured = await tuneFailing(failures);
+const measured = await tuneMadeUp(failures);
 
 test('a failure ends tuning with a report of the loads that were measured', () => {
   const { points, isComplete, abRun } = measured;
@@ -177,7 +177,7 @@ test('a failure ends tuning with a report of the loads that were measured', () =
 });
 
 test('tuning rejects with a failure that comes before the first result', async () => {
-  await assert.rejects(tuneFailing([], {}, { target: refuse }), FULL);
+  await assert.rejects(tuneMadeUp([], {}, { target: refuse }), FULL);
 });
 
 test('the report names a scribe that was away only in the middle of tuning', async () => {
@@ -190,8 +190,33 @@ test('the report names a scribe that was away only in the middle of tuning', asy
     return asked === 2 ? [leader] : [leader, { id: LOCAL_LOG, host, roles: ['scribe'], usage }];
   }
   const hardware = async () => ({ ...(await localHardware(null)), leader: { id: 'w1', host: 'here' } });
-  const { absences } = await tuneFailing([], { readings, hardware });
+  const { absences } = await tuneMadeUp([], { readings, hardware });
   assert.deepEqual(absences, [`Scribe ${LOCAL_LOG} did not answer all the time.`]);
+});
+
+test('the limit describes the recommended load, also if a better setting doubles its queue depth', async () => {
+  // With the defaults, a second call in flight only does harm, and deeper queues are refused. Every setting is faster.
+  const millisAt = (queueDepth: number): number => (queueDepth === 1 ? 2 : 10);
+  let isTuned = false;
+  const target: Tunable['target'] = () => {
+    let callers = 0;
+    const call = async (): Promise<void> => {
+      await (isTuned ? setImmediate() : setTimeout(millisAt(callers)));
+      if (callers > 2) refuse();
+    };
+    const caller = (): typeof call => {
+      callers += 1;
+      return call;
+    };
+    return { caller, acknowledged: () => {} };
+  };
+  const use: Tunable['use'] = async (setting) => {
+    isTuned = setting !== null;
+  };
+  const { choice, limit } = await tuneMadeUp([], {}, { workload: 'typed', target, use });
+  const millis = Number(/([\d.]+) ms of a call/.exec(limit!.what)?.[1]);
+  // A slow host can only make the calls longer.
+  assert.ok(millis > millisAt(choice.point.queueDepth) / 2, limit!.what);
 });
 
 /** A report of a quiet and complete run, none of whose results depends on the speed of this process. */
@@ -216,7 +241,7 @@ test('a doubt comes before the verdict, which is then not green', () => {
 
 test('a command that throws makes the verdict red', async () => {
   const errors = { commands: 3, timers: 0, example: 'the command sell: TypeError' };
-  assert.match(describeTuning(await tuneFailing([], {}, { errors })), /✗ Machine errors.*TypeError/s);
+  assert.match(describeTuning(await tuneMadeUp([], {}, { errors })), /✗ Machine errors.*TypeError/s);
 });
 
 test('no load is called the best if all miss the target', () => {
