@@ -101,7 +101,7 @@ function brokenLines(links: readonly BrokenLink[]): readonly string[] {
     const line = `${address}: ${why}`;
     tries.set(line, [...(tries.get(line) ?? []), from ?? 'this command']);
   }
-  return [...tries].map(([line, from]) => `not reached by ${from.join(', ')}: ${line}`);
+  return [...tries].map(([line, from]) => `${from.join(', ')} cannot reach ${line}`);
 }
 
 const serversIn = ({ scribes, workers }: ClusterStatus) => [
