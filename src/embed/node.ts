@@ -188,7 +188,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType, Machines = objec
    * A removed node joins again if it is restarted while it is among the peers.
    * @example await node.removeMember('10.0.0.3:7101');
    * @throws CHANGE_REFUSED if the removal is unsafe, or another change is under way; BAD_OPTION if no member is at the
-   * address; NO_LEADER, UNREACHABLE, CLOSED. After an error with the outcome `unknown`, look at `members`.
+   * address; NO_LEADER, UNREACHABLE, DEADLINE_EXCEEDED, CLOSED. After the outcome `unknown`, look at `members`.
    */
   async removeMember(address: string, options: RemovalOptions = NO_OPTIONS): Promise<void> {
     checkArgument('address', address, ADDRESS);
@@ -202,7 +202,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType, Machines = objec
    * the node keeps running, and the call may be repeated. Afterwards, take the node out of the other nodes' `peers`.
    * @example await node.decommission();
    * @throws CHANGE_REFUSED if the removal is unsafe, or the node is still joining or is the last voter; BAD_OPTION,
-   * NO_LEADER, UNREACHABLE, CLOSED.
+   * NO_LEADER, UNREACHABLE, DEADLINE_EXCEEDED, CLOSED.
    */
   async decommission(options: RemovalOptions = NO_OPTIONS): Promise<void> {
     const removal = removalOf(options);

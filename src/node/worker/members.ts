@@ -10,11 +10,14 @@ import type { ChangeAnswer, WorkerEffects, WorkerEvent } from '../../core/effect
 import { isSingleEntryChange, type MembershipChange, planChange } from '../../core/membership.ts';
 import { type PeerKey, scribeKey } from '../../core/messages.ts';
 import { isCommitQuorum, membersOf, quorumsOf, votersOf } from '../../core/quorum.ts';
+import { CHANGE_UNDER_WAY } from '../../core/shards.ts';
 import type { Configuration, ScribeMember, StorageUuid } from '../../core/types.ts';
 import type { DriverObserver, WorkerDriver } from './driver.ts';
 
 /** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
 const SETTLED_MILLIS = 1000;
+/** The longest wait of `awaitTurn`. A commit that takes longer is stuck, and the caller should hear of that. */
+const TURN_MILLIS = 10_000;
 
 interface MembersOptions {
   readonly clock: Clock;
@@ -40,6 +43,8 @@ export class Members implements DriverObserver {
   readonly #known: ScribeAddresses;
   /** The callers that wait for a membership change, by request number. */
   readonly #callers = new Map<number, Caller>();
+  /** Each function ends the wait of one call of `awaitTurn`. */
+  readonly #awaitingTurn = new Set<() => void>();
   #requests = 0;
   #cancelLearning: (() => void) | null = null;
 
@@ -83,6 +88,31 @@ export class Members implements DriverObserver {
     return new Promise((resolve, reject) => this.#request(change, { resolve, reject }));
   }
 
+  /** True if the core would refuse `change` only because the newest configuration is not committed yet. */
+  isEarly(change: MembershipChange): boolean {
+    return this.#isCommitting && planChange(this.#driver.core.configuration.configuration, change).kind === 'append';
+  }
+
+  /**
+   * Resolves when the newest configuration is committed, or this worker no longer leads. Rejects with CHANGE_REFUSED if
+   * neither happens in time.
+   */
+  awaitTurn(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const cancel = this.#options.clock.setTimer(TURN_MILLIS, () => {
+        this.#awaitingTurn.delete(end);
+        const remedy = 'check that a quorum of scribes can write, and try again';
+        reject(new ScriptoriumError('CHANGE_REFUSED', `${CHANGE_UNDER_WAY}, and is not committed yet; ${remedy}`));
+      });
+      const end = (): void => {
+        cancel();
+        resolve();
+      };
+      this.#awaitingTurn.add(end);
+      this.#grantTurns();
+    });
+  }
+
   /**
    * Updates the addresses to stay connected to. These are the addresses of the scribes and of the leader. The
    * `contacts` are added while no leader is known, during an election, and while any scribe has no link.
@@ -101,8 +131,13 @@ export class Members implements DriverObserver {
       this.#cancelLearning ??= this.#options.clock.setTimer(SETTLED_MILLIS, () => this.#learnAddresses());
   }
 
+  committed(): void {
+    this.#grantTurns();
+  }
+
   stepped({ changes, changed }: WorkerEffects, event: WorkerEvent): void {
     for (const answer of changes) this.#answer(answer);
+    this.#grantTurns();
     // The links to scribes decide whether the `contacts` are dialled too, so reconsider when one opens or breaks.
     const isScribeLink = (event.kind === 'linkUp' || event.kind === 'linkDown') && event.from.startsWith('scribe:');
     if (changed || isScribeLink) this.wantLinks();
@@ -112,6 +147,19 @@ export class Members implements DriverObserver {
     this.#cancelLearning?.();
     for (const { reject } of this.#callers.values()) reject(gone());
     this.#callers.clear();
+    this.#grantTurns();
+  }
+
+  /** True if this worker leads, and its newest configuration is not committed yet. */
+  get #isCommitting(): boolean {
+    const { core, isStopped } = this.#driver;
+    return !isStopped && core.role === 'leader' && core.commit < core.configuration.id.index;
+  }
+
+  #grantTurns(): void {
+    if (this.#awaitingTurn.size === 0 || this.#isCommitting) return;
+    for (const end of this.#awaitingTurn) end();
+    this.#awaitingTurn.clear();
   }
 
   #request(change: MembershipChange, caller: Caller): void {

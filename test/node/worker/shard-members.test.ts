@@ -62,6 +62,15 @@ test('the shards of named machines follow shard 0', async (context) => {
     );
   });
 
+  await context.test('a change that meets an uncommitted configuration waits for it, and is not refused', async () => {
+    await using client = await Client.connect({ workers: [await rig.addressOf('w0')], responseTimeoutMillis: 60_000 });
+    const quotas = [4, 3, 2].map((gibibytes) => gibibytes * 2 ** 30);
+    const set = (quotaBytes: number) =>
+      client.changeMembers({ kind: 'machineQuota', name: 'billing', quotaBytes }, TIMEOUT);
+    await Promise.all(quotas.map(set));
+    assert.ok(quotas.includes((await listMachines(contacts, TIMEOUT))[0]!.quotaBytes!));
+  });
+
   await context.test('R35: a shard refuses a change of its own members', async () => {
     await sell(await startWorker(1), '1A');
     const refusal = { code: 'CHANGE_REFUSED', message: /without naming a shard/ };

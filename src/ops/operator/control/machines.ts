@@ -7,7 +7,7 @@ import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { CHANGE_UNDER_WAY, type MachineChange, machineNamed, whyNotMachine } from '../../../core/shards.ts';
 import type { NamedMachine } from '../../../core/types.ts';
-import { type Contacts, completeMembershipChange, findLeader, type Leader } from './members.ts';
+import { type Contacts, completeMembershipChange, findSettledLeader, type Leader } from './members.ts';
 
 const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 50;
@@ -22,17 +22,8 @@ const endOf = ({ deadlineMillis = DEADLINE_MILLIS }: MachineCallOptions): number
 const millisUntil = (end: number): number => Math.max(1, end - systemClock.now());
 
 /** Finds the leader of shard 0 at a moment when its newest configuration is committed. */
-async function settledLeader(contacts: Contacts, end: number): Promise<Leader> {
-  for (;;) {
-    const leader = await findLeader(inFirstShard(contacts), millisUntil(end));
-    if (leader.status.commitIndex >= leader.status.configuration.index) return leader;
-    if (systemClock.now() >= end) {
-      const why = 'the newest configuration is not committed yet; check that a quorum of scribes runs, and try again';
-      throw new ScriptoriumError('DEADLINE_EXCEEDED', why, { outcome: 'not-executed' });
-    }
-    await pause(RETRY_MILLIS);
-  }
-}
+const settledLeader = (contacts: Contacts, end: number): Promise<Leader> =>
+  findSettledLeader(inFirstShard(contacts), millisUntil(end));
 
 /** Makes the change. The leader makes one change at a time, so this waits for its turn until `end`. */
 async function makeChange(contacts: Contacts, change: MachineChange, end: number): Promise<Leader> {

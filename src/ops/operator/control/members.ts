@@ -95,6 +95,20 @@ export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MIL
   }
 }
 
+/** As `findLeader`, but waits for a moment at which the leader's newest configuration is committed. */
+export async function findSettledLeader(contacts: Contacts, timeoutMillis: number): Promise<Leader> {
+  const end = systemClock.now() + timeoutMillis;
+  for (;;) {
+    const leader = await findLeader(contacts, Math.max(1, end - systemClock.now()));
+    if (leader.status.commitIndex >= leader.status.configuration.index) return leader;
+    if (systemClock.now() >= end) {
+      const why = 'the newest configuration is not committed yet; check that a quorum of scribes runs, and try again';
+      throw new ScriptoriumError('DEADLINE_EXCEEDED', why, { outcome: 'not-executed' });
+    }
+    await pause(POLL_MILLIS);
+  }
+}
+
 function nobodyLeads(asked: readonly Asked[]): ScriptoriumError {
   const hasWorker = asked.some(({ status }) => status !== null && (!isScribe(status) || status.workers?.length > 0));
   const remedy = hasWorker ? ', although workers run:' : ': start a worker, and';

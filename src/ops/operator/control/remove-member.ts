@@ -10,7 +10,7 @@ import { failureTolerance, membersOf } from '../../../core/quorum.ts';
 import type { Configuration, ScribeMember, StorageUuid } from '../../../core/types.ts';
 import { answered, type ClusterStatus, ClusterWatch, countingAmong } from '../monitor/cluster-status.ts';
 import { whyWorseLayout } from './layout.ts';
-import { awaitShards, type Contacts, completeMembershipChange, findLeader } from './members.ts';
+import { awaitShards, type Contacts, completeMembershipChange, findSettledLeader } from './members.ts';
 
 export interface Removal {
   /** Picks the scribe to remove from the members. Returns undefined if that scribe is not a member. */
@@ -49,13 +49,10 @@ export async function removeMember(
 ): Promise<void> {
   // Stop waiting for shards a little early, so that the caller learns which shards lag before its own deadline passes.
   const end = systemClock.now() + 0.9 * deadlineMillis;
-  const leader = await findLeader(contacts, deadlineMillis / 2);
-  const { configuration, commitIndex } = leader.status;
+  const leader = await findSettledLeader(contacts, deadlineMillis / 2);
+  const { configuration } = leader.status;
   const leaving = choose(membersOf(configuration));
-  if (leaving === undefined) {
-    if (commitIndex >= configuration.index) return await awaitShards(contacts, configuration, end);
-    throw new ScriptoriumError('CHANGE_REFUSED', 'a change of the members is not committed yet; try again');
-  }
+  if (leaving === undefined) return await awaitShards(contacts, configuration, end);
   const change = { kind: 'remove', scribeId: leaving.scribeId } as const;
   const cluster = await new ClusterWatch().poll({ ...contacts, access: contacts });
   const refused = (why: string) => new ScriptoriumError('CHANGE_REFUSED', `${leaving.address} was not removed: ${why}`);
