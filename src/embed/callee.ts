@@ -25,6 +25,7 @@ import {
 } from './channel/frames.ts';
 import type { Answer, Request, ToThread } from './channel/messages.ts';
 import { queriesIn } from './channel/shared-reads.ts';
+import { explainDelay } from './until-ready.ts';
 import type { CallTarget, WorkerContext } from './worker-requests.ts';
 
 type RequestTable<Target extends CallTarget> = Readonly<
@@ -185,7 +186,7 @@ export class Callee<Target extends CallTarget = CallTarget> {
 
   #wait<Result>({ evenIfFull: _, ...options }: ProposeOptions, begin: (call: Call<Result>) => void): Promise<Result> {
     return this.#calls.start(options, begin).catch((error: ScriptoriumError) => {
-      throw explainDelay(error, this.#servers.whyNotReady());
+      throw explainDelay(error, this.#servers.whyNotReady() ?? 'it was still catching up a moment ago');
     });
   }
 
@@ -215,10 +216,4 @@ export class Callee<Target extends CallTarget = CallTarget> {
     this.#frames.flush();
     this.#port.postMessage(answer);
   }
-}
-
-/** Gives a missed deadline the reason why the node is not ready. Returns any other error as it is. */
-function explainDelay(error: ScriptoriumError, why: string | null): ScriptoriumError {
-  if (error.code !== 'DEADLINE_BEFORE_SEND' || why === null) return error;
-  return new ScriptoriumError(error.code, `the node is not ready yet: ${why}`, { cause: error.cause });
 }

@@ -11,7 +11,7 @@ import { type MachineClient, type MachineType, machineClient } from '../apps/typ
 import { onAbort } from '../base/abort.ts';
 import { type Alarm, shown } from '../base/alarms/alarms.ts';
 import { asBuffer } from '../base/bytes.ts';
-import { ScriptoriumError } from '../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, FUNCTION, optionsCheck, SIGNAL } from '../base/options.ts';
 import { checkBytes, checkCommand, checkOutOfLineValue } from '../node/client/commands.ts';
@@ -30,7 +30,7 @@ import { EMPTY_VIEW, type Leader, type NodeCode, type View } from './channel/vie
 import { DeployWaits } from './deploy-waits.ts';
 import type { Drain } from './drain.ts';
 import { LeaderTask } from './leader-task.ts';
-import { untilReady } from './until-ready.ts';
+import { explainDelay, untilReady } from './until-ready.ts';
 import type { WorkerRequests } from './worker-requests.ts';
 
 /** The events of an embedded node or of one of its shards, with the arguments of their listeners. */
@@ -204,7 +204,14 @@ export class MachineHandle<
     const abort = (): void => own.abort(signal?.reason);
     const releases = [onAbort(signal, abort), this.onStop(abort)];
     if (signal?.aborted === true) abort();
-    const ask = (millis: number) => this.#thread.request('ready', null, { signal: own.signal, deadlineMillis: millis });
+    const ask = (millis: number) =>
+      this.#thread
+        .request('ready', null, { signal: own.signal, deadlineMillis: millis })
+        .catch((error: ScriptoriumError) => {
+          // The other thread gives every missed deadline a reason. If there is none, that thread has not answered.
+          const why = isScriptoriumError(error.cause) ? error.cause.message : 'its thread is too busy to answer';
+          throw own.signal.aborted ? error : explainDelay(error, why);
+        });
     try {
       await (deadlineMillis === undefined ? untilReady(ask, own.signal, this.#log) : ask(deadlineMillis));
     } catch (error) {

@@ -205,6 +205,16 @@ test('ready() says what its worker waited for when the deadline passes, and keep
   assert.equal((await failureWith(null)).message, 'the node is not ready yet: it waits for an answer from the leader');
 });
 
+test('ready() gives a reason also if the node catches up just as the deadline passes', async () => {
+  const { port1, port2 } = new MessageChannel();
+  const target = { started: Promise.resolve(), until: () => new Promise(() => {}), whyNotReady: () => null };
+  const callee = new Callee(port1, createChannelMemory(), target as never, WORKER_REQUESTS, true);
+  await callee.request({ kind: 'request', id: 1, name: 'ready', input: null, deadlineMillis: 1 });
+  const [answer] = messagesIn(port2) as Answer[];
+  assert.ok(answer?.kind === 'error');
+  assert.match(decodeError(answer.error).message, /^the node is not ready yet: it was still catching up/);
+});
+
 test('an answer that arrives while a handler blocks the event loop is read before its deadline is checked', async () => {
   const answer = new Calls().start({ deadlineMillis: 500 }, (call) => {
     // This timer is due together with the timer that checks deadlines, and fires right after it.
