@@ -216,7 +216,11 @@ export class Alarms {
     raised.set(kind.code, ofKind.set(key, { alarm, hasExpired }));
     if (earlier !== undefined) return;
     announceChange();
-    const fields = { alarm: alarm.code, error: alarm.detail, ...docsOfAlarm(alarm.code) };
+    const fields = {
+      alarm: alarm.code,
+      ...(alarm.detail !== undefined && { error: alarm.detail }),
+      ...docsOfAlarm(alarm.code),
+    };
     this.#log[alarm.severity === 'bad' ? 'error' : 'warn'](fields, alarm.message);
   }
 

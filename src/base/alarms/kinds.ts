@@ -149,8 +149,9 @@ export const DUPLICATE_SERVER: AlarmKind = {
 export const ABSENT_PEER: AlarmKind = {
   code: 'absent-peer',
   severity: 'warning',
-  costs: 'the log has fewer copies than the list of peers suggests',
-  remedy: 'start that peer with the same peers and secret, or read why it waits; or take it off every list',
+  costs: 'that peer keeps no copy of the log, but the copies of the members are not affected',
+  remedy:
+    'if that peer was replaced or removed, take it off every list; if it should join, start it with the same peers and secret, or read why it waits',
 };
 
 export const UNLISTED_MEMBER: AlarmKind = {

@@ -93,9 +93,9 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
       ? `${answer.address} runs, and its readiness says why it does not join`
       : describe(answer),
   );
-  if (isReady && absent.length > 0)
-    worker.alarms.raise(ABSENT_PEER, `some peers are listed, but are no members: ${absent.join('; ')}`);
-  else worker.alarms.clear(ABSENT_PEER);
+  const voters = configuration.scribes.map(({ address }) => address).join(', ');
+  const message = `the voters are ${voters}, but the list of peers names a host that is no member: ${absent.join('; ')}`;
+  worker.alarms.update(ABSENT_PEER, isReady && absent.length > 0 ? message : null);
   const majorityId = clusters.find((id) => 2 * clusters.filter((other) => other === id).length > count) ?? clusterId;
   if (majorityId === clusterId) return null;
   const why = `this worker belongs to the cluster ${clusterId}, but most of its peers belong to ${majorityId}`;

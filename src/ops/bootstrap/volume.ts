@@ -163,7 +163,10 @@ export async function form(
       } else {
         const scribeId = certified?.id ?? (await nameFor(peering, own, step.clusterId));
         await formatNonVoter(step, scribeId, directory, format);
-        return log.warn({ clusterId: step.clusterId }, 'the directory was blank; this scribe joins without a vote');
+        return log.warn(
+          { clusterId: step.clusterId },
+          'the directory is blank, which is normal for a new host or disk; this scribe will copy the log, and then vote',
+        );
       }
     }
   } finally {

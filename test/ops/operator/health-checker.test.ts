@@ -287,6 +287,16 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /no running worker/,
   ],
   [
+    'a new machine whose first worker is starting',
+    {
+      shards: [0, 1].map((position) => seats(position, { workers: [] })),
+      w2: { awaitedShards: ['seats/0', 'seats/1'] },
+    },
+    'worker-not-ready',
+    'worker w2',
+    /does not yet serve the shard seats\/0 and 1 more/,
+  ],
+  [
     'a shard that has missed the replacement of a disk',
     secondShard({ configuration: WITH_OLD_DISK }),
     'lagging-members',

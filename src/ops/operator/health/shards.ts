@@ -15,7 +15,7 @@ import type { ScribeMember } from '../../../core/types.ts';
 import { leaderAmong } from '../../../net/rpc/status-queries.ts';
 import { type ServicesStatus, statsOf } from '../../../net/status/services.ts';
 import type { ClusterStatus, ShardStatus } from '../monitor/cluster-status.ts';
-import type { ClusterFacts } from './facts.ts';
+import { type ClusterFacts, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** A quota is reported from this share on, as the bounds of a state machine are (base/alarms/bounds.ts). */
@@ -110,18 +110,24 @@ function checkQuota({ usedBytes, quotaBytes }: ShardStatus): readonly Alarm[] {
   return [alarm('filling-quota', { subject: CLUSTER, message })];
 }
 
-/** Reports each machine of which no shard has a worker, and each other shard that has none. */
-function checkWorkers(shards: readonly ShardStatus[]): readonly Alarm[] {
+/**
+ * Reports each machine of which no shard has a worker, and each other shard that has none. A worker that is still
+ * starting counts: its process raises `worker-not-ready`, and nobody must be advised to delete its machine.
+ */
+function checkWorkers(facts: ClusterFacts): readonly Alarm[] {
+  const { shards = [] } = facts.cluster;
+  const starting = new Set(serversIn(facts).flatMap(({ awaitedShards }) => awaitedShards ?? []));
+  const isGiven = (shard: ShardStatus): boolean => hasWorker(shard) || starting.has(shard.label);
   return [...new Set(shards.map(({ machine }) => machine))].flatMap((name) => {
     const own = shards.filter(({ machine }) => machine === name);
-    if (!own.some(hasWorker))
+    if (!own.some(isGiven))
       return alarm('machine-without-worker', { subject: `machine ${name}`, message: 'no running worker was given it' });
     const found = alarm('shard-without-worker', {
       subject: CLUSTER,
       state: 'no worker',
       message: 'no running worker was given it',
     });
-    return own.flatMap((shard) => (hasWorker(shard) ? [] : inShard(shard, found)));
+    return own.flatMap((shard) => (isGiven(shard) ? [] : inShard(shard, found)));
   });
 }
 
@@ -131,10 +137,11 @@ function checkWorkers(shards: readonly ShardStatus[]): readonly Alarm[] {
  * @param checkLog - Runs the rules that apply to every log.
  */
 export function withShardAlarms(
-  { cluster }: ClusterFacts,
+  facts: ClusterFacts,
   ofFirst: readonly Alarm[],
   checkLog: (facts: ClusterFacts) => readonly Alarm[],
 ): readonly Alarm[] {
+  const { cluster } = facts;
   const { shards = [] } = cluster;
   const logs = shards.map((shard) => ({ shard, alarms: checkLog({ cluster: shard.status }) }));
   const ofOneShard = logs.flatMap(({ shard, alarms }) =>
@@ -156,5 +163,5 @@ export function withShardAlarms(
       ...(isFull ? [] : checkQuota(shard)),
     ].map((own) => inShard(shard, own));
   });
-  return [...shared, ...checkWorkers(shards), ...ofEach];
+  return [...shared, ...checkWorkers(facts), ...ofEach];
 }
