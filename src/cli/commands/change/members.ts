@@ -325,8 +325,11 @@ const moveMembers = defineCommand({
     // Update the cluster file before looking for a leader. An election may need the votes of the moved scribes, and
     // workers find those scribes by rereading the file.
     const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
-    if (settings.peers.length === 0)
-      await writeContacts(settings.cluster ?? DEFAULT_CLUSTER_FILE, [...addresses].slice(0, MAX_SCRIBES));
+    if (settings.peers.length === 0) {
+      const file = settings.cluster ?? DEFAULT_CLUSTER_FILE;
+      await writeContacts(file, [...addresses].slice(0, MAX_SCRIBES));
+      note(`${file} now has the new addresses; if no worker leads, copy that file to the workers`);
+    }
     const known = { ...access, scribes: [...addresses] };
     let leader = await findLeader(known, ELECTION_TIMEOUT_MILLIS);
     for (const member of moved) {
