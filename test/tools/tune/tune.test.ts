@@ -6,6 +6,7 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/statistics.ts';
 import { describeTuning } from '../../../src/cli/commands/measure/tune.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
 import type { Reading } from '../../../src/tools/load/utilization.ts';
@@ -213,10 +214,19 @@ test('the limit describes the recommended load, also if a better setting doubles
   const use: Tunable['use'] = async (setting) => {
     isTuned = setting !== null;
   };
-  const { choice, limit } = await tuneMadeUp([], {}, { workload: 'typed', target, use });
+  // A stall of this process can hide the gain, and the queue depth then stays at 1.
+  const { limit } = await until(
+    'a tuning that doubles the queue depth',
+    async () => {
+      isTuned = false;
+      const report = await tuneMadeUp([], {}, { workload: 'typed', target, use });
+      return report.choice.point.queueDepth === 2 ? report : undefined;
+    },
+    300_000,
+  );
   const millis = Number(/([\d.]+) ms of a call/.exec(limit!.what)?.[1]);
   // A slow host can only make the calls longer.
-  assert.ok(millis > millisAt(choice.point.queueDepth) / 2, limit!.what);
+  assert.ok(millis > millisAt(2) / 2, limit!.what);
 });
 
 /** A report of a quiet and complete run, none of whose results depends on the speed of this process. */
