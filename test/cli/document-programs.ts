@@ -3,9 +3,9 @@
  * in which this checkout is installed as the package `scriptorium`.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
@@ -17,21 +17,13 @@ import { writeTree } from '../harness/temporary.ts';
 const COMMAND_LINE =
   /(?:^|[;&|(]|\b(?:npx|do|exec|sudo(?: -u \S+)?|ssh \S+|unshare(?: --\S+)*) )\s*(?:\w+=\S* )*scriptorium((?: +(?!\d>)(?:'[^'\n]*'|"[^"\n]*"|[^\s#;&|<>)])+)+)/gm;
 
-const blocksIn = (document: string, language: string): string[] => {
-  const blocks = new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\`$`, 'gms');
-  return [...readFileSync(join(ROOT, document), 'utf8').matchAll(blocks)].map(([, text]) => text!);
-};
-
 /** Returns the TypeScript blocks of a document, in order. */
-export const programsIn = (document: string): string[] => blocksIn(document, 'ts');
+export const programsIn = (document: string): string[] =>
+  [...readFileSync(join(ROOT, document), 'utf8').matchAll(/^```ts\n(.*?)^```$/gms)].map(([, text]) => text!);
 
 /** Moves the documents' ports 7100 to 7199 to `basePort` and above, because the documented ports may be in use. */
 export const movePorts = (text: string, basePort: number): string =>
   text.replace(/\b71(\d\d)\b/g, (_, offset) => String(basePort + Number(offset)));
-
-/** Returns the shell blocks of a document, in order, with their ports moved to `basePort` and above. */
-export const commandsIn = (document: string, basePort: number): string[] =>
-  blocksIn(document, 'sh').map((text) => movePorts(text, basePort));
 
 /** Returns the arguments of each `scriptorium` command in a shell script. */
 export const commandLinesIn = (script: string): string[][] =>
@@ -46,6 +38,9 @@ export function linkPackage(folder: string): void {
   const command = `#!/bin/sh\nexec "${process.execPath}" "${PROGRAM}" "$@"\n`;
   writeFileSync(join(folder, 'node_modules', '.bin', 'scriptorium'), command, { mode: 0o755 });
 }
+
+/** The guides use many libraries, such as web frameworks, so a page may import any that this checkout has. */
+export const ALL_LIBRARIES = readdirSync(join(ROOT, 'node_modules')).filter((name) => !name.startsWith('.'));
 
 /** Links the named packages from this checkout's node_modules into `folder`. */
 export function linkDependencies(folder: string, names: readonly string[]): void {
@@ -167,29 +162,4 @@ export async function compile(
   linkDependencies(folder, libraries);
   await runNode(folder, join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'));
   return folder;
-}
-
-/**
- * Starts shell commands in `folder`, with `scriptorium` as the program of this checkout. The last command replaces the
- * shell, so that it receives the signals that a test sends.
- */
-export function startShell(folder: string, commands: string): ChildProcess {
-  const lines = commands.trimEnd().split('\n');
-  const last = `exec ${lines.pop()}`;
-  const script = [...lines, last]
-    .join('\n')
-    .replaceAll(/\bscriptorium (?=[a-z])/g, `"${process.execPath}" "${PROGRAM}" `);
-  return spawn('sh', ['-e', '-c', script], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
-}
-
-/** Runs shell commands to their end. Rejects with what they printed if one fails. */
-export async function runShell(folder: string, commands: string): Promise<void> {
-  const shell = startShell(folder, commands);
-  let printed = '';
-  for (const stream of [shell.stdout!, shell.stderr!])
-    stream.setEncoding('utf8').on('data', (text: string) => {
-      printed += text;
-    });
-  const [code] = await once(shell, 'close');
-  if (code !== 0) throw new Error(`${commands}ended with ${code}: ${printed}`);
 }

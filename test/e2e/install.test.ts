@@ -5,8 +5,8 @@
  */
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawn } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -21,6 +21,7 @@ import { ROOT } from '../harness/root.ts';
 import { useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
+import { blockOn } from '../manual/shell/blocks.ts';
 import { outputOf, packageToTry, pathWithoutCompiler } from './packed.ts';
 
 const scratch = temporaryDirectory();
@@ -37,9 +38,10 @@ const env = {
   npm_config_prefer_offline: 'true',
 };
 
+const withTarball = (script: string): string => script.replaceAll(/\.\/scriptorium-\S+\.tgz/g, `"${tarball}"`);
+
 test('the tutorial does what it says with the installed package', async () => {
   mkdirSync(folder);
-  const withTarball = (script: string): string => script.replace(/\.\/scriptorium-\S+\.tgz/, `"${tarball}"`);
   await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);
 });
 
@@ -57,6 +59,22 @@ test('the project of `scriptorium new` does what its README says', async (contex
     assert.equal(readFileSync(launcher, 'utf8'), edited);
   });
   await walkThrough('examples/starter/README.md', project, basePort, (script) => script, env);
+});
+
+test("the manual's commands make a project from the tarball, test it, and measure its coverage", () => {
+  const runIn = (cwd: string, block: string): string =>
+    execFileSync('sh', ['-ec', withTarball(block)], { cwd, env: { ...env, NO_COLOR: '1' }, encoding: 'utf8' });
+  runIn(scratch, blockOn('install', 'scriptorium new'));
+  const project = join(scratch, 'my-service');
+  runIn(project, blockOn('install', 'zod@4'));
+
+  const tests = join(project, 'seats.test.ts');
+  renameSync(join(project, 'machine.test.ts'), tests);
+  rmSync(join(project, 'dist'), { recursive: true });
+  assert.match(runIn(project, blockOn('guides/testing', 'fast-check')), /pass [1-9]/);
+  assert.match(runIn(project, blockOn('guides/testing', '--experimental-test-coverage')), /machine\.ts +\|/);
+  writeFileSync(tests, readFileSync(tests, 'utf8').replace('node:test', 'vitest'));
+  assert.match(runIn(project, blockOn('guides/testing', 'vitest run')), /Coverage report from v8/);
 });
 
 test('three copies of the counter example lose no write through kills, a lost disk and a rolling restart', async (context) => {

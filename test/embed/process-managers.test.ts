@@ -12,6 +12,7 @@ import { freePorts } from '../../src/net/free-ports.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { missing } from '../harness/missing.ts';
+import { blockOn } from '../manual/shell/blocks.ts';
 import { fileOn } from '../manual/snippets.ts';
 import { outputOf, project } from '../platforms/programs.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
@@ -208,10 +209,13 @@ function threeAnsweringAt(port: number, counted: number): Promise<Set<number>> {
 test("a restart under pm2 replaces the guide's three instances, and keeps the state", PM2, async (context) => {
   const { folder, httpPort } = await guideApplication();
   const pm2 = pm2In(context, folder);
-  await pm2.run('start', 'ecosystem.config.cjs');
+  const argumentsOf = (block: string): string[] => block.trim().split(' ').slice(1);
+  await pm2.run(...argumentsOf(blockOn('guides/process-managers', 'pm2 start')));
   const { count } = await answerAt(httpPort);
   const before = await pm2.online();
-  await pm2.run('restart', 'shop', '--parallel', '1');
+  const curl = blockOn('guides/process-managers', 'curl').replace('8080', String(httpPort));
+  assert.match(await outputOf('sh', '-c', curl), /"count"/);
+  await pm2.run(...argumentsOf(blockOn('guides/process-managers', 'pm2 restart')));
   const after = await pm2.online();
   assert.equal(new Set([...before, ...after]).size, 6);
   assert.deepEqual(await threeAnsweringAt(httpPort, count), new Set(after));

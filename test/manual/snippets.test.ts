@@ -3,22 +3,20 @@
  * `PAGES=guides/shards,tutorial` restricts the test to the pages whose paths begin so.
  */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { compile, movePorts, runNode } from '../cli/document-programs.ts';
+import { ALL_LIBRARIES, compile, movePorts, runNode } from '../cli/document-programs.ts';
 import { ROOT } from '../harness/root.ts';
 import { MANUAL } from './pages.ts';
 import { projectOf } from './snippets.ts';
 
 const basePort = await reservePortBlock();
-/** The guides use many libraries, such as web frameworks, so a page may import any that this checkout has. */
-const libraries = readdirSync(join(ROOT, 'node_modules')).filter((name) => !name.startsWith('.'));
 
 async function check(markdown: string): Promise<void> {
   const { files, programs } = projectOf(movePorts(markdown, basePort));
-  const folder = await compile(Object.fromEntries(files), { libraries });
+  const folder = await compile(Object.fromEntries(files), { libraries: ALL_LIBRARIES });
   for (const name of programs) {
     const printed = await runNode(folder, join('dist', name.replace(/ts$/, 'js')));
     const promised = [...files.get(name)!.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line!);

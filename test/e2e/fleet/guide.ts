@@ -1,12 +1,14 @@
-/** Runs the commands of docs/guides/three-vms.md. The variable KEEP_PAGES names a folder for their HTML reports. */
+/** Runs the manual's commands for a fleet. The variable KEEP_PAGES names a folder for their HTML reports. */
 import assert from 'node:assert/strict';
-import { cpSync, readFileSync, statSync, symlinkSync } from 'node:fs';
+import { cpSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { FLEET_FAULTS } from '../../../src/tools/stress/fleet/faults.ts';
 import type { StressResult } from '../../../src/tools/stress/run.ts';
 import { ROOT } from '../../harness/root.ts';
+import { blockOn } from '../../manual/shell/blocks.ts';
 import type { Hosts } from './hosts.ts';
-import { Operator } from './operator.ts';
+import { CLUSTER, Operator } from './operator.ts';
 import { everythingOn } from './traces.ts';
 
 const [STEPS = '', OWN_MACHINE = ''] = readFileSync(join(ROOT, 'docs/guides/three-vms.md'), 'utf8').split(
@@ -58,4 +60,36 @@ export async function guideWithMachine(hosts: Hosts): Promise<void> {
   cpSync(join(ROOT, 'examples/ledger'), operator.path('.'), { recursive: true });
   symlinkSync(join(ROOT, 'node_modules'), join(hosts.folder, 'node_modules'));
   await follow(OWN_MACHINE, hosts, operator);
+}
+
+/** Follows docs/guides/fleet.md from the installation to a restore. */
+export async function upkeep(hosts: Hosts): Promise<void> {
+  const operator = new Operator(hosts);
+  const commandsOf = (block: string): string[] => block.match(/(?<=^scriptorium ).*?(?= *(?:#|$))/gm) ?? [];
+  const run = (block: string, ...flags: string[]) => operator.run([...commandsOf(block), ...flags].join(' '));
+  const sshConfig = `--ssh-config ${hosts.sshConfig}`;
+  await run(blockOn('guides/fleet', '--ssh'), sshConfig);
+
+  const [status, logs, up] = commandsOf(blockOn('guides/fleet', 'fleet logs'));
+  await operator.run(status!);
+  const following = operator.start(logs!, false);
+  await until('a line of a log', () => following.printed.stdout || undefined);
+  await following.kill();
+  await operator.run(up!);
+
+  writeFileSync(operator.path('fleet/settings.toml'), '[worker]\nmax-batch-bytes = 262144\n');
+  assert.match(await run(blockOn('guides/fleet', 'fleet upgrade')), /upgraded 6 servers/);
+  await hosts.run(hosts.all[1]!, 'pkill -9 -f "[s]criptorium-"; rm -r /mnt/nvme/scrip*');
+  assert.match(await run(blockOn('guides/fleet', '--replace')), /the cluster is healthy/);
+
+  // These hosts share no folder for an archive, so each gets an export, which has no key.
+  await operator.run(`snapshot take ${CLUSTER}`);
+  const exporting =
+    'cd /mnt/nvme/scriptorium-* && ./scriptorium snapshot export --cluster cluster.json --out ../export';
+  for (const host of hosts.all) await hosts.run(host, exporting);
+  await operator.run('fleet down --yes');
+  await run(blockOn('guides/fleet', '--from').replace(/"\$ARCHIVE_URL".*/, '/mnt/nvme/export'), sshConfig);
+
+  await run(blockOn('guides/fleet', 'tune'), '--seconds 12');
+  await run(blockOn('guides/stress', '--cluster'), '--seconds 12');
 }

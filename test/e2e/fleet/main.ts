@@ -15,7 +15,7 @@ import { sh } from '../../../src/tools/fleet/shell.ts';
 import { ROOT } from '../../harness/root.ts';
 import { applyPatches } from '../../sim/mutants/patched-core.ts';
 import { SERVER_MUTANTS } from '../../tools/stress/mutants.ts';
-import { guide, guideWithMachine } from './guide.ts';
+import { guide, guideWithMachine, upkeep } from './guide.ts';
 import type { Host } from './host.ts';
 import { Hosts, type HostsOptions } from './hosts.ts';
 import { CLUSTER, Operator, secondsSince } from './operator.ts';
@@ -252,6 +252,7 @@ async function liarIsFound(hosts: Hosts): Promise<void> {
 const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise<void> }>> = {
   guide: { hasOnlySsh: true, run: guide },
   'guide-machine': { hasOnlySsh: true, run: guideWithMachine },
+  upkeep: { run: upkeep },
   records: { hasOnlySsh: true, run: records },
   options: { hasOnlySsh: true, run: options },
   moved: { hasOnlySsh: true, run: movedLead },

@@ -1,0 +1,26 @@
+# an operator can add, replace and remove separate scribes, and choose the quorums
+export PEERS=a:7101,b:7101,c:7101
+for host in a b c; do
+  start $host ask scribe --dir data --advertise $host:7101
+  start $host ask worker --advertise $host:7120
+done
+block operating/rolling-upgrade '--workers'
+
+start d block operating/zones '--spare '
+start e block operating/zones '--spares'
+eventually block operating/zones 'members add'
+ask members remove --id d --allow-zone-risk
+stop d e
+
+start d block operating/membership '--spare'
+start e ask scribe --dir data --spare --advertise e:7101
+eventually block operating/membership 'members add'
+eventually ask members add --non-voter e:7101
+block operating/quorums '--commit-quorum'
+block operating/quorums '--majorities'
+ask members remove --id d
+stop d
+
+start d block reference/alarms '--spare'
+eventually prints 'd +voter' block reference/alarms 'members replace'
+block operating/membership 'members remove' 's/--id c/--id e/'

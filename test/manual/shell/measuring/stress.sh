@@ -1,0 +1,19 @@
+# the examples of `stress` run, when they are cut to seconds
+# tools/stress tests each fault. A run that is this short has time for few of them.
+short='s/ --seconds [0-9]+//; s/$/ --seconds 3 --seed 1 --out-dir "$(mktemp -d)"/'
+
+block guides/stress '/mnt/nvme' "$short"
+block guides/stress 'kill,partition' "$short"
+block guides/stress 'unshare' "$short"
+block guides/stress '--rate' "$short"
+block guides/stress '--embedded' "$short"
+block guides/stress 'fast-check' "$short"
+block guides/stress '--workloads' "$short"
+block guides/stress '--shards' "$short"
+block guides/stress '--experiment' 's/--writes .*/--writes 500 --fault-count 1/'
+block guides/testing-a-drive 'burn-in' 's/80% --passes 10/256MiB --passes 1/'
+
+export PEERS=a:7101
+start a ask node --dir data --address a:7101 --machine ledger.ts
+healthy
+block guides/stress '$PEERS' "$short"

@@ -1,0 +1,15 @@
+# the examples of `tune` run, when they are cut to seconds
+export SCRIPTORIUM_TUNE_SECONDS=3
+# Any host keeps this target.
+patient='s/<[0-9]+ms/<10s/'
+
+block guides/batch-size 'tune --dir /mnt/nvme --block-size' "$patient"
+test -s tune.html
+block guides/batch-size 'counter.ts' "$patient"
+block guides/batch-size '--journal' "$patient"
+
+export PEERS=a:7101
+serve a
+healthy
+block guides/batch-size 'tune --peers' "$patient"
+block guides/batch-size '--undo' "$patient"
