@@ -87,30 +87,6 @@ export async function changeMembers(
 }
 
 /**
- * Makes a client's change once the previous configuration is committed. The leader appends configurations of its own,
- * such as a new cold mark, at moments that no client can know. A client must not be refused for meeting one of them.
- *
- * @param attempt - Calls `changeMembers`. It runs again after each wait, because its checks are then out of date.
- */
-export async function changeInTurn(
-  members: Members,
-  change: MembershipChange,
-  attempt: (begin: () => void) => Promise<void>,
-): Promise<void> {
-  const early = new Error('the previous configuration is not committed yet');
-  for (;;) {
-    try {
-      return await attempt(() => {
-        if (members.isEarly(change)) throw early;
-      });
-    } catch (error) {
-      if (error !== early) throw error;
-    }
-    await members.awaitTurn();
-  }
-}
-
-/**
  * Rejects with CHANGE_REFUSED if the leaving voter works, and a shard that has not followed the last change relies on
  * it. The repair of a voter that is dead, full or broken is never held up.
  */

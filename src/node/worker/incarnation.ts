@@ -27,7 +27,7 @@ import { READ_TOKEN } from '../../wire/read-token.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { AdminCommands } from './apply/admin-commands.ts';
 import { BackgroundJobs } from './background-jobs.ts';
-import { changeInTurn, changeMembers } from './change-members.ts';
+import { changeMembers } from './change-members.ts';
 import { type ClientBackend, openClientConnection } from './client-connection.ts';
 import { type BundlePlace, fetchBundle } from './code/bundles.ts';
 import { WorkerDriver } from './driver.ts';
@@ -377,9 +377,8 @@ export class WorkerIncarnation {
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
       readWithToken: (readToken, isWanted) => this.readWithToken(readToken, isWanted),
       changeMembers: (change) =>
-        this.#members === null
-          ? Promise.reject(this.#notBegun())
-          : changeInTurn(this.#members, change, (begin) => this.#changeMembers(change, begin)),
+        this.#members?.inTurn(change, (begin) => this.#changeMembers(change, begin)) ??
+        Promise.reject(this.#notBegun()),
       askToJoin: (request) => this.#withJobs(({ reconciler }) => reconciler.askToJoin(request)),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.takeFor(queries) : scheduler.takeNow())),

@@ -10,13 +10,12 @@ import type { ChangeAnswer, WorkerEffects, WorkerEvent } from '../../core/effect
 import { isSingleEntryChange, type MembershipChange, planChange } from '../../core/membership.ts';
 import { type PeerKey, scribeKey } from '../../core/messages.ts';
 import { isCommitQuorum, membersOf, quorumsOf, votersOf } from '../../core/quorum.ts';
-import { CHANGE_UNDER_WAY } from '../../core/shards.ts';
 import type { Configuration, ScribeMember, StorageUuid } from '../../core/types.ts';
 import type { DriverObserver, WorkerDriver } from './driver.ts';
 
 /** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
 const SETTLED_MILLIS = 1000;
-/** The longest wait of `awaitTurn`. A commit that takes longer is stuck, and the caller should hear of that. */
+/** The longest wait of `inTurn`. A commit that takes longer is stuck, and the caller should hear of that. */
 const TURN_MILLIS = 10_000;
 
 interface MembersOptions {
@@ -43,7 +42,7 @@ export class Members implements DriverObserver {
   readonly #known: ScribeAddresses;
   /** The callers that wait for a membership change, by request number. */
   readonly #callers = new Map<number, Caller>();
-  /** Each function ends the wait of one call of `awaitTurn`. */
+  /** Each function ends the wait of one call of `#awaitTurn`. */
   readonly #awaitingTurn = new Set<() => void>();
   #requests = 0;
   #cancelLearning: (() => void) | null = null;
@@ -88,29 +87,30 @@ export class Members implements DriverObserver {
     return new Promise((resolve, reject) => this.#request(change, { resolve, reject }));
   }
 
-  /** True if the core would refuse `change` only because the newest configuration is not committed yet. */
-  isEarly(change: MembershipChange): boolean {
-    return this.#isCommitting && planChange(this.#driver.core.configuration.configuration, change).kind === 'append';
-  }
-
   /**
-   * Resolves when the newest configuration is committed, or this worker no longer leads. Rejects with CHANGE_REFUSED if
-   * neither happens in time.
+   * Makes a client's change once the previous configuration is committed. The leader appends configurations of its own,
+   * such as a new cold mark, at moments that no client can know. A client must not be refused for meeting one of them.
+   *
+   * @param attempt - Checks the change, calls `begin`, and then calls `change` in the same tick. It runs again after each
+   * wait, because its checks are then out of date. After TURN_MILLIS, it is left to the core's refusal.
    */
-  awaitTurn(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const cancel = this.#options.clock.setTimer(TURN_MILLIS, () => {
-        this.#awaitingTurn.delete(end);
-        const remedy = 'check that a quorum of scribes can write, and try again';
-        reject(new ScriptoriumError('CHANGE_REFUSED', `${CHANGE_UNDER_WAY}, and is not committed yet; ${remedy}`));
-      });
-      const end = (): void => {
-        cancel();
-        resolve();
-      };
-      this.#awaitingTurn.add(end);
-      this.#grantTurns();
-    });
+  async inTurn(change: MembershipChange, attempt: (begin: () => void) => Promise<void>): Promise<void> {
+    const { clock } = this.#options;
+    const early = new Error('the previous configuration is not committed yet');
+    let end: number | undefined;
+    const begin = (): void => {
+      end ??= clock.now() + TURN_MILLIS;
+      const { configuration } = this.#driver.core.configuration;
+      if (this.#isCommitting && clock.now() < end && planChange(configuration, change).kind === 'append') throw early;
+    };
+    for (;;) {
+      try {
+        return await attempt(begin);
+      } catch (error) {
+        if (error !== early) throw error;
+      }
+      await this.#awaitTurn(Math.max(1, end! - clock.now()));
+    }
   }
 
   /**
@@ -156,10 +156,22 @@ export class Members implements DriverObserver {
     return !isStopped && core.role === 'leader' && core.commit < core.configuration.id.index;
   }
 
+  /** Resolves when `#isCommitting` is false, or after `millis`. */
+  #awaitTurn(millis: number): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        cancel();
+        this.#awaitingTurn.delete(wake);
+        resolve();
+      };
+      const cancel = this.#options.clock.setTimer(millis, wake);
+      this.#awaitingTurn.add(wake);
+      this.#grantTurns();
+    });
+  }
+
   #grantTurns(): void {
-    if (this.#awaitingTurn.size === 0 || this.#isCommitting) return;
-    for (const end of this.#awaitingTurn) end();
-    this.#awaitingTurn.clear();
+    if (this.#awaitingTurn.size > 0 && !this.#isCommitting) for (const wake of this.#awaitingTurn) wake();
   }
 
   #request(change: MembershipChange, caller: Caller): void {
