@@ -287,16 +287,6 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /no running worker/,
   ],
   [
-    'a new machine whose first worker is starting',
-    {
-      shards: [0, 1].map((position) => seats(position, { workers: [] })),
-      w2: { awaitedShards: ['seats/0', 'seats/1'] },
-    },
-    'worker-not-ready',
-    'worker w2',
-    /does not yet serve the shard seats\/0 and 1 more/,
-  ],
-  [
     'a shard that has missed the replacement of a disk',
     secondShard({ configuration: WITH_OLD_DISK }),
     'lagging-members',
@@ -888,6 +878,13 @@ describe('the health checker', () => {
       );
       assert.match(found[0]!.message, message);
     });
+
+  test('advises waiting, and no deletion, while the first worker of a new machine starts', () => {
+    const shards = [0, 1].map((position) => seats(position, { workers: [] }));
+    const found = checkHealth(factsWith({ shards, w2: { awaitedShards: ['seats/0', 'seats/1'] } }));
+    assert.deepEqual(found.map(({ code }) => code).sort(), ['no-leader', 'no-leader', 'worker-not-ready']);
+    assert.match(found.find(({ code }) => code === 'no-leader')!.remedy, /^wait/);
+  });
 
   for (const [what, planted] of Object.entries(HARMLESS))
     test(`finds nothing in ${what}`, () => assert.deepEqual(checkHealth(factsWith(planted)), []));

@@ -110,9 +110,14 @@ function checkQuota({ usedBytes, quotaBytes }: ShardStatus): readonly Alarm[] {
   return [alarm('filling-quota', { subject: CLUSTER, message })];
 }
 
+const STILL_STARTING: Alarm = {
+  ...alarm('no-leader', { subject: CLUSTER, state: 'starting', message: 'its worker is still starting' }),
+  remedy: 'wait; if the alarm stays, read the log output of the worker that `worker-not-ready` names',
+};
+
 /**
- * Reports each machine of which no shard has a worker, and each other shard that has none. A worker that is still
- * starting counts: its process raises `worker-not-ready`, and nobody must be advised to delete its machine.
+ * Reports each machine of which no shard has a worker, and each other shard that has none. If a process is still
+ * starting a worker for the shard, the advice is to wait, and not to start a worker or to delete the machine.
  */
 function checkWorkers(facts: ClusterFacts): readonly Alarm[] {
   const { shards = [] } = facts.cluster;
@@ -127,7 +132,7 @@ function checkWorkers(facts: ClusterFacts): readonly Alarm[] {
       state: 'no worker',
       message: 'no running worker was given it',
     });
-    return own.flatMap((shard) => (isGiven(shard) ? [] : inShard(shard, found)));
+    return own.flatMap((shard) => (hasWorker(shard) ? [] : inShard(shard, isGiven(shard) ? STILL_STARTING : found)));
   });
 }
 
