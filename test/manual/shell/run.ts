@@ -32,12 +32,14 @@ const SHOWN_CHARACTERS = 6000;
  * Makes the two changes that every block needs. The hosts share a file system, so absolute paths move into each host's
  * folder. The hosts cannot reach a registry, so they get linked packages in place of `npm install`.
  */
-const forTestHosts = (block: string): string =>
-  block
+function forTestHosts(block: string): string {
+  const changed = block
     .replaceAll('/var/lib/shop', 'data')
     .replaceAll(/(?<=[ :])\/(?=(?:data|etc|mnt|new|secret|var)\b)/g, 'root/')
-    .replaceAll(/^npm install .*\n/gm, '')
-    .trimEnd();
+    .replaceAll(/^npm install .*\n/gm, '');
+  assert.doesNotMatch(changed, /[ :=<>"']\/\w/, 'a block runs as root, so it must not name a path of the real host');
+  return changed.trimEnd();
+}
 
 async function run(script: string): Promise<void> {
   const commands = script.replaceAll(REFERENCE, (_, page, words) => sh`block ${forTestHosts(blockOn(page, words))}`);

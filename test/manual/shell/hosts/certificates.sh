@@ -37,3 +37,4 @@ eventually block operating/certificates 'status'
 block operating/certificates 'require'
 block operating/certificates 'optional'
 eventually exits 1,3,4 scriptorium status --peers $PEERS
+eventually block operating/certificates 'status' # The node has refused that command, and still runs.

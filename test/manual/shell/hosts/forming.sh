@@ -19,8 +19,8 @@ for host in a b c; do start $host block operating/peers '--peer-count'; done
 formed
 for host in a b c; do start $host block guides/containers '--peer-count'; done
 formed
-for host in a b c; do POD=s-$(tr a-c 0-2 <<<$host) start $host block guides/containers 's-0.s' 2d; done
-start a block guides/containers 's-0.s' 1d
+for host in a b c; do POD=s-$(tr a-c 0-2 <<<$host) start $host block guides/containers 's-0.s' /worker/d; done
+start a block guides/containers 's-0.s' /scribe/d
 healthy
 
 block operating/peers 'mv secret'

@@ -20,7 +20,8 @@ exits 0,5 block operating/README 'report.json'
 test -s report.json
 
 prints 'C3.*eve' block guides/typed-machines 'call hold'
-watch_for 'A1.*ann.*C3|C3.*A1.*ann' block reference/cli 'call hold'
+prints 'A1.*ann' block reference/cli 'call hold' /--watch/d
+watch_for 'A1.*ann' block reference/cli 'call hold' '/--watch/!d'
 prints Z9 block reference/cli 'state accounts'
 block operating/snapshots 'snapshot list'
 

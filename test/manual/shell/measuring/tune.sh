@@ -1,6 +1,6 @@
 # the examples of `tune` run, when they are cut to seconds
 export SCRIPTORIUM_TUNE_SECONDS=3
-# Any host keeps this target.
+# The latency target becomes 10 s, so that slow hosts meet it.
 patient='s/<[0-9]+ms/<10s/'
 
 block guides/batch-size 'tune --dir /mnt/nvme --block-size' "$patient"

@@ -19,7 +19,7 @@ block operating/shards 'machines delete'
 eventually prints seats block operating/shards 'archive prune'
 stop a
 
-# Separate workers serve the shards. Each line of the second block is for a host of its own.
+# Separate workers serve the shards. Each line of the next block is for a host of its own.
 export PEERS=b:7101
 start b ask scribe --dir data --advertise b:7101
 start c block operating/shards 'only=0-3' 2d

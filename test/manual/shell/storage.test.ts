@@ -2,4 +2,4 @@
 import { scriptsIn } from './blocks.ts';
 import { testScripts } from './run.ts';
 
-await testScripts(import.meta.filename, scriptsIn('data'));
+await testScripts(import.meta.filename, scriptsIn('storage'));

@@ -19,13 +19,16 @@ healthy
 
 # Sends the command that fills the heap, and prints the index at which the log halts.
 poison() {
-  ask call hoard "$@" >&2 &
+  exits 1,4 ask call hoard "$@" >&2
   eventually prints 'skip --index' exits 4,5 ask status "$@" | grep -Po 'skip --index \K[0-9]+' | tail -n 1
 }
 
-block operating/state-divergence 'skip' "s/4711/$(poison)/"
+index=$(poison)
+eventually block operating/state-divergence 'skip' "s/4711/$index/; /snapshot/d"
+eventually block operating/state-divergence 'skip' /skip/d
 eventually prints served ask call view
 
 # The block's first line is an example of its own, which a halted shard cannot answer.
-block operating/shards 'skip --index' "1d; s/1042/$(poison --shard seats/3)/"
-eventually prints served block operating/shards 'skip --index' 2d
+index=$(poison --shard seats/3)
+eventually block operating/shards 'skip --index' "/call/d; s/1042/$index/"
+eventually prints served block operating/shards 'skip --index' /skip/d
