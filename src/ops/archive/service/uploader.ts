@@ -75,6 +75,8 @@ export class Uploader {
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #stopping = new AbortController();
+  /** Aborted when the uploader gives up its work. An upload that fails afterwards is no reason for an alarm. */
+  readonly #retiring = new AbortController();
   /** The newest committed batches, buffered in memory until they are uploaded. */
   readonly #tail = new Tail(systemClock);
   readonly #scribes: StoredHistory;
@@ -113,7 +115,7 @@ export class Uploader {
     this.#worker = worker;
     this.#own = own;
     this.#scribes = worker.openHistory(this.#stopping.signal);
-    this.#attempts = new Attempts(worker.alarms.until(this.#stopping.signal), 'archiving fails');
+    this.#attempts = new Attempts(worker.alarms.until(this.#retiring.signal), 'archiving fails');
     this.#oldestMillis = worker.loggedMillis();
     void this.#keepRunning();
   }
@@ -158,6 +160,7 @@ export class Uploader {
           cancel();
           resolve();
         };
+        this.#retiring.abort();
         Promise.resolve(this.#writerLock?.release()).then(end, end);
       };
       this.#onAdvance();
@@ -165,6 +168,7 @@ export class Uploader {
   }
 
   stop(): void {
+    this.#retiring.abort();
     this.#stopping.abort(new ScriptoriumError('CLOSED', 'this worker no longer writes to this archive'));
     this.#tail.hurry();
     this.#archive?.close();
