@@ -156,10 +156,10 @@ async function checkAllSpeak(
   const scribes = (await askEach(addresses, access)).flatMap((asked) => scribeIn(asked) ?? []);
   const behind = serversLackingProtocol(protocol, driver.core.configuration.configuration, scribes, links.status());
   if (behind.length === 0) return;
-  const remedy = 'upgrade or restart those servers, then try again';
+  const remedy = 'the change is possible once each silent server is back, and each older server is upgraded';
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
-    `all servers must speak protocol ${protocol} for this change, but ${behind.join(', ')}; ${remedy}`,
+    `all servers must confirm that they speak protocol ${protocol}, but ${behind.join(', ')}; ${remedy}`,
   );
 }
 

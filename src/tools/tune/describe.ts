@@ -86,7 +86,7 @@ function verdictOf(report: TuneReport) {
   const text = {
     unmeasured: `Not compared: the measurement ended before ${defaults} were compared with others.`,
     unsure: `No clear gain: the rounds vary too much to show that ${other} beats ${before}. Change nothing, or give more --seconds.`,
-    level: `Keep ${defaults}: no other setting gains over ${formatShare(WORTH)} near this load${goal ? ` within ${goal.text}` : ''}.`,
+    level: `Keep ${defaults}: no gain over ${formatShare(WORTH)} was confirmed near this load${goal ? ` within ${goal.text}` : ''}.`,
     behind: `Set ${other}: it gives ${gives} than ${before}.${isRunning ? ' tune --apply would set it.' : ''}`,
     kept: `Applied ${other}: ${again}. A server loses it when it restarts, unless it is in its settings file. tune --undo takes it back.`,
     stored: `Applied ${other}: ${again}. It is in the fleet's settings.toml, and outlasts restarts. tune --undo takes it back.`,

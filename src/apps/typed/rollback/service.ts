@@ -56,5 +56,5 @@ function totalsOf(kept: readonly KeptStateStats[]): readonly KeptStateStats[] {
 function describe({ version, untilMillis, bytes, recorded, unrecorded }: KeptStateStats): string {
   const until = untilMillis === null ? '' : ` until ${new Date(untilMillis).toISOString()}`;
   const lost = unrecorded === 0 ? '' : `; a rollback would LOSE ${formatCounted(unrecorded, 'call')} (not recorded)`;
-  return `version ${version} is kept${until}, with ${formatCounted(recorded, 'later call')} (${formatBytes(bytes)})${lost}`;
+  return `version ${version} is kept${until} for a rollback, with ${formatCounted(recorded, 'call')} since the migration (${formatBytes(bytes)})${lost}`;
 }

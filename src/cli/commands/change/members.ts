@@ -191,7 +191,7 @@ const unreachableNonVoter = (where: string, cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'UNREACHABLE',
     `no scribe answers at ${where}: start it on a blank directory, or wait until it is up, and try again; ` +
-      'a node starts as usual, with the new list of peers, and a separate scribe with ' +
+      'a node starts as usual, with the new list of peers; only if your scribes are separate processes, use ' +
       `\`scriptorium scribe --dir DIRECTORY --peers PEERS --spare --advertise ${where}\``,
     { cause },
   );

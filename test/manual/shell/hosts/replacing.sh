@@ -43,5 +43,5 @@ block operating/lost-quorum '--into'
 block operating/lost-quorum 'shop.old'
 block operating/lost-quorum 'SCRIBE-ID' 's/SCRIBE-ID/a/'
 serve a b d
-eventually prints 'failure tolerance: 1' ask status
+block guides/back-up-and-restore 'failure tolerance'
 prints ann ask call view
