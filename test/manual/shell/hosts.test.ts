@@ -1,5 +1,5 @@
 /** Runs the manual's shell commands for members and certificates. */
-import { scriptsIn } from './blocks.ts';
-import { testScripts } from './run.ts';
+import { test } from 'node:test';
+import { prepareScripts } from './run.ts';
 
-await testScripts(import.meta.filename, scriptsIn('hosts'));
+for (const { title, skip, run } of await prepareScripts(import.meta.filename, 'hosts')) test(title, { skip }, run);

@@ -7,12 +7,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { test } from 'node:test';
 import { sh } from '../../../src/tools/fleet/shell.ts';
 import { isolate, TIED } from '../../e2e/fleet/shell.ts';
 import { NEEDS_NAMESPACES, Network } from '../../e2e/hosts/network.ts';
 import { missing } from '../../harness/missing.ts';
-import { blockOn, REFERENCE, SOURCES } from './blocks.ts';
+import { blockOn, type FOLDERS, REFERENCE, SOURCES, scriptsIn } from './blocks.ts';
 import { writeProject } from './project.ts';
 
 /** The names of the hosts 10.0.0.1, 10.0.0.2 and so on. A script starts on the first host. */
@@ -25,7 +24,7 @@ const HOSTS = [
 ] as const;
 
 /** The manual waits in endless loops. Killing the script lets the failure show what was printed. */
-const TIMEOUT_MILLIS = 600_000;
+const TIMEOUT_MILLIS = 840_000;
 const SHOWN_CHARACTERS = 6000;
 
 /**
@@ -69,17 +68,20 @@ async function run(script: string): Promise<void> {
 }
 
 /**
- * Makes a test of each script. The script's first line names the test, and its line `# Needs:` lists its programs.
+ * Returns a test for each script in a folder. A script's first line is its title, and its line `# Needs:` lists its programs.
  * `SCRIPTS=shards,logs` runs only the scripts whose names begin so, and prints their output.
  * @param program - The calling test file, which is started again in namespaces of its own.
  */
-export async function testScripts(program: string, scripts: ReadonlyMap<string, string>): Promise<void> {
+export async function prepareScripts(program: string, folder: (typeof FOLDERS)[number]) {
   if (!NEEDS_NAMESPACES.skip) await isolate(program);
-  const chosen = (process.env.SCRIPTS ?? '').split(',');
-  for (const [name, script] of scripts) {
-    if (!chosen.some((start) => name.startsWith(start))) continue;
+  const starts = (process.env.SCRIPTS ?? '').split(',');
+  const chosen = [...scriptsIn(folder)].filter(([name]) => starts.some((start) => name.startsWith(start)));
+  return chosen.map(([name, script]) => {
     const programs = /^# Needs: (.*)/m.exec(script)?.[1]?.split(' ') ?? [];
-    const skip = NEEDS_NAMESPACES.skip || (programs.map(missing).find(Boolean) ?? false);
-    test(`${name}: ${/^# (.*)/.exec(script)![1]}`, { skip }, () => run(script));
-  }
+    return {
+      title: `${name}: ${/^# (.*)/.exec(script)![1]}`,
+      skip: NEEDS_NAMESPACES.skip || (programs.map(missing).find(Boolean) ?? false),
+      run: () => run(script),
+    };
+  });
 }

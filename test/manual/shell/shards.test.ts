@@ -1,5 +1,5 @@
 /** Runs the manual's shell commands for shards and halted logs. */
-import { scriptsIn } from './blocks.ts';
-import { testScripts } from './run.ts';
+import { test } from 'node:test';
+import { prepareScripts } from './run.ts';
 
-await testScripts(import.meta.filename, scriptsIn('shards'));
+for (const { title, skip, run } of await prepareScripts(import.meta.filename, 'shards')) test(title, { skip }, run);

@@ -1,5 +1,5 @@
 /** Runs the manual's shell commands for archives, named logs and Redis. */
-import { scriptsIn } from './blocks.ts';
-import { testScripts } from './run.ts';
+import { test } from 'node:test';
+import { prepareScripts } from './run.ts';
 
-await testScripts(import.meta.filename, scriptsIn('storage'));
+for (const { title, skip, run } of await prepareScripts(import.meta.filename, 'storage')) test(title, { skip }, run);
