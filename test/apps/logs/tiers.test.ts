@@ -145,6 +145,19 @@ async function inOwnWorld(context: TestContext, flushBytes: number, run: (world:
   await run(world).finally(restore);
 }
 
+test('the space of a log that is deleted while the catalog is being sent is freed', async (context) => {
+  const world = new FlushedLogs(context, 2048);
+  await world.logs.log('kept').append(Buffer.alloc(100));
+  await world.logs.log('deleted').append(Buffer.alloc(1000));
+  await world.pass(20_000);
+  // A new leader sends the catalog, and then chooses what to compact.
+  const sending = context.mock.method(world.dataBlobs, 'retain');
+  sending.mock.mockImplementationOnce(async () => void (await world.logs.log('deleted').delete()));
+  world.failOver();
+  await world.pass(20_000);
+  assert.deepEqual([world.catalog.storedBytes, world.dataBlobs.bytes], [112, 112]);
+});
+
 test('logs with interleaved appends end up with few extents in few data blobs', async (context) => {
   const world = new FlushedLogs(context, 64 * 1024);
   for (let round = 0; round < 200; round++) {

@@ -100,8 +100,10 @@ export class Flusher {
   #flushAt = NEVER;
   /** The time of `systemClock` before which the next compaction sweep must not start. */
   #compactAt = 0;
-  /** Whether a command was applied since the last compaction sweep began. */
+  /** Whether a command was applied that the last compaction sweep did not know of when it began. */
   #hasChanged = true;
+  /** Whether a command was applied since the flusher last asked for the catalog. */
+  #isCatalogStale = false;
   /** Whether any data blob was in use when the last compaction sweep began. */
   #hasDataBlobs = false;
   /** The victims of reclaiming sweeps that have met an unreadable data blob. They wait until all others are done. */
@@ -177,6 +179,7 @@ export class Flusher {
   /** Called when commands were applied. */
   applied(): void {
     this.#hasChanged = true;
+    this.#isCatalogStale = true;
     if (!this.#wasLeading || this.#isRunning) return;
     this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.flushing));
   }
@@ -290,7 +293,8 @@ export class Flusher {
     const { next, dueMillis, hasFailed } = this.#compacting;
     if (next !== null || systemClock.now() < this.#compactAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
-    this.#hasChanged = false;
+    // Sending the catalog takes time. The space that a command has freed meanwhile needs another sweep.
+    this.#hasChanged = this.#isCatalogStale;
     this.#hasDataBlobs = catalog.dataBlobs.length > 0;
     this.#compacting = newSweep(false, this.#victims.choose(closedIn(catalog), this.#host.coldTier()?.through ?? 0));
   }
@@ -382,6 +386,7 @@ export class Flusher {
    */
   async #catalog(): Promise<Catalog> {
     const { flushing, dataBlobs } = this.#host;
+    this.#isCatalogStale = false;
     const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
     if (!this.#leads) return catalog;
     const { index, through, live, open, tailBytes } = catalog;
