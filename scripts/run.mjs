@@ -50,7 +50,7 @@ const PROGRAMS = {
   e2e: [
     ['fleet', 'test/e2e/fleet/main.js', 'fleet, bench, tune and stress on three hosts in namespaces (as root)'],
     ['fleet-hosts', 'test/e2e/fleet/hosts-main.js', 'three fresh hosts with sshd, to try by hand (as root)'],
-    ['measuring', 'test/e2e/measuring/main.js', "the manual's examples of bench, tune and stress (as root)"],
+    ['manual', 'test/e2e/manual/main.js', "the manual's shell commands, on hosts in namespaces (as root)"],
     ['own-machine', 'test/e2e/own-machine/main.js', 'bench and stress with --machine, also under faults'],
     ['node-upgrade', 'test/e2e/node-upgrade/main.js', 'a cluster under load, from Node.js 20 to 24 to 26'],
     ['pods', 'test/e2e/pods/main.js', 'the Helm chart in namespaces, started 50 times with wiped volumes (as root)'],

@@ -20,7 +20,7 @@ jobs:
           - mutants
           - soak -- --minutes 10
           - e2e -- fleet
-          - e2e -- measuring
+          - e2e -- manual
           - e2e -- node-upgrade
           - e2e -- pods
           - e2e -- own-machine

@@ -28,7 +28,7 @@ export const blockOn = (page: string, words: string): string =>
     .sort((left, right) => left.length - right.length)
     .find((text) => text.includes(words)) ?? assert.fail(`${page} has no shell block with "${words}"`);
 
-export const FOLDERS = ['hosts', 'machines', 'measuring', 'shards', 'storage'] as const;
+export const FOLDERS = ['hosts', 'machines', 'measuring', 'storage'] as const;
 
 /** Returns the text of each script in a folder, by its name. */
 export const scriptsIn = (folder: (typeof FOLDERS)[number]): ReadonlyMap<string, string> =>

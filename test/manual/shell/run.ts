@@ -68,14 +68,16 @@ async function run(script: string): Promise<void> {
 }
 
 /**
- * Returns a test for each script in a folder. A script's first line is its title, and its line `# Needs:` lists its programs.
+ * Returns a test for each script in the folders. A script's first line is its title, and its line `# Needs:` lists its programs.
  * `SCRIPTS=shards,logs` runs only the scripts whose names begin so, and prints their output.
  * @param program - The calling test file, which is started again in namespaces of its own.
  */
-export async function prepareScripts(program: string, folder: (typeof FOLDERS)[number]) {
+export async function prepareScripts(program: string, ...folders: (typeof FOLDERS)[number][]) {
   if (!NEEDS_NAMESPACES.skip) await isolate(program);
   const starts = (process.env.SCRIPTS ?? '').split(',');
-  const chosen = [...scriptsIn(folder)].filter(([name]) => starts.some((start) => name.startsWith(start)));
+  const chosen = folders
+    .flatMap((folder) => [...scriptsIn(folder)])
+    .filter(([name]) => starts.some((start) => name.startsWith(start)));
   return chosen.map(([name, script]) => {
     const programs = /^# Needs: (.*)/m.exec(script)?.[1]?.split(' ') ?? [];
     return {
