@@ -5,11 +5,14 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/log.ts';
 import { Callee } from '../../../src/embed/callee.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
 import { decodeError, encodeError } from '../../../src/embed/channel/errors.ts';
 import { createChannelMemory, FrameReader, type Item, isFrame } from '../../../src/embed/channel/frames.ts';
 import type { Answer } from '../../../src/embed/channel/messages.ts';
+import { Drain } from '../../../src/embed/drain.ts';
+import { type HandleParts, MachineHandle } from '../../../src/embed/machine-handle.ts';
 import { WORKER_REQUESTS } from '../../../src/embed/worker-requests.ts';
 import { Calls, type Recipient } from '../../../src/node/client/calls.ts';
 import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
@@ -213,6 +216,16 @@ test('ready() gives a reason also if the node catches up just as the deadline pa
   const [answer] = messagesIn(port2) as Answer[];
   assert.ok(answer?.kind === 'error');
   assert.match(decodeError(answer.error).message, /^the node is not ready yet: it was still catching up/);
+});
+
+test("ready() says so if the node's thread does not answer at all", async (context) => {
+  const { caller } = open(context);
+  const thread = { caller, typedCode: undefined, request: caller.ask.bind(caller) } as HandleParts['thread'];
+  const handle = new MachineHandle({ thread, drain: new Drain(caller, assert.ifError), log: silentLogger });
+  await assert.rejects(handle.ready({ deadlineMillis: 50 }), {
+    code: 'DEADLINE_BEFORE_SEND',
+    message: 'the node is not ready yet: its thread is too busy to answer',
+  });
 });
 
 test('an answer that arrives while a handler blocks the event loop is read before its deadline is checked', async () => {
