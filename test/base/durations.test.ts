@@ -1,8 +1,8 @@
 /** Compares the percentiles and buckets of the `Durations` histogram with a sorted list of the same values. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { Durations } from '../../src/base/durations.ts';
+import { fc } from '../harness/property.ts';
 
 const micros = fc.array(fc.integer({ min: 0, max: 2 ** 31 - 1 }), { minLength: 1, maxLength: 200 });
 const counted = (values: readonly number[]): Durations => {

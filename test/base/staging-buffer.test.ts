@@ -1,10 +1,9 @@
 /** Tests `StagingBuffer` and `copyInto`. One thread plays both the writer and the reader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { copyInto } from '../../src/base/bytes.ts';
 import { type Parcel, StagingBuffer } from '../../src/base/staging-buffer.ts';
-import { PROPERTY_SEED } from '../harness/tier.ts';
+import { fc } from '../harness/property.ts';
 
 function open() {
   const writer = new StagingBuffer();
@@ -34,7 +33,7 @@ test('payloads of any size arrive intact however far the reader lags, and stay i
       receive(parcels.length);
       assert.deepEqual(received, sent);
     }),
-    { numRuns: 50, seed: PROPERTY_SEED },
+    { numRuns: 50 },
   );
 });
 

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { matchBatches } from '../../src/core/matching.ts';
 import { TermMap } from '../../src/core/term-map.ts';
 import type { Batch } from '../../src/core/types.ts';
+import { fc } from '../harness/property.ts';
 
 /** The batches of a log. Each has a number of entries, and an amount by which the term rises. */
 type Shape = readonly { readonly count: number; readonly rise: number }[];

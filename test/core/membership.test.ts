@@ -5,10 +5,10 @@
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import fc from 'fast-check';
 import { MAX_SCRIBES } from '../../src/core/limits.ts';
 import { isStable, type MembershipChange, nextStep, planChange, type QuorumChoice } from '../../src/core/membership.ts';
 import type { Configuration, Quorums, ScribeMember, Voters } from '../../src/core/types.ts';
+import { fc } from '../harness/property.ts';
 
 const member = (scribeId: string, storageUuid = scribeId): ScribeMember => ({
   scribeId,

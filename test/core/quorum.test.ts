@@ -1,7 +1,6 @@
 /** Tests quorum arithmetic against naive counting, on every subset of small sets and on random subsets of all sizes. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { MAX_SCRIBES } from '../../src/core/limits.ts';
 import {
   commitValue,
@@ -24,6 +23,7 @@ import type {
   Term,
   Voters,
 } from '../../src/core/types.ts';
+import { fc } from '../harness/property.ts';
 
 const member = (at: number): ScribeMember => ({ scribeId: `s${at}`, storageUuid: `u${at}`, address: 'h:1' });
 const configurationOf = (size: number): Configuration => ({

@@ -1,8 +1,8 @@
 /** Compares TermMap with a plain array of terms after random histories. Every query is made at every index. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { TermMap } from '../../src/core/term-map.ts';
+import { fc } from '../harness/property.ts';
 
 /** The naive model: `terms[i]` is the term of entry `base.index + 1 + i`. */
 interface Model {

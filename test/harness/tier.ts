@@ -7,9 +7,6 @@ export const SOAK_MINUTES = Number(process.env.SCRIPTORIUM_SOAK_MINUTES ?? 0);
 /** Chooses a number of rounds, seeds or bytes: a small one for every run, a large one for `npm run soak`. */
 export const budget = <T>(small: T, inSoak: T): T => (SOAK_MINUTES > 0 ? inSoak : small);
 
-/** The `seed` of a property test. It is fixed, so that each run tries the same cases, but a soak tries new cases. */
-export const PROPERTY_SEED = budget(1, Date.now());
-
 const FULL_SPEED_MILLIS = budget(200, Number.POSITIVE_INFINITY);
 const SLOW_PAUSE_MILLIS = 200;
 

@@ -1,8 +1,8 @@
 /** Compares `PendingAppends`, a ring buffer of promises, with a plain array over random sequences of operations. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { type AppendOwner, PendingAppends } from '../../src/storage/tick-commit.ts';
+import { fc } from '../harness/property.ts';
 
 const step = fc.oneof(
   { weight: 5, arbitrary: fc.record({ kind: fc.constant('add' as const), by: fc.integer({ min: 0, max: 2 }) }) },

@@ -1,6 +1,5 @@
 /** Generators of every value that a correct peer could send over a link, including values at the limits. */
 
-import fc from 'fast-check';
 import { ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import type { MembershipChange, QuorumChoice } from '../../src/core/membership.ts';
 import type { Message, ProbeReply } from '../../src/core/messages.ts';
@@ -12,6 +11,7 @@ import { type ClientReply, type ClientRequest, CODE_UPGRADE_STEPS } from '../../
 import type { Hello, LinkIdentity, Refusal, Welcome } from '../../src/wire/handshake.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../src/wire/snapshot.ts';
+import { fc } from '../harness/property.ts';
 
 /** Plain objects, as decoders make them. */
 const record = <T extends object>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> =>

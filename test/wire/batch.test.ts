@@ -4,7 +4,6 @@
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import fc from 'fast-check';
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES, MAX_INTEGER, MAX_SCRIBES } from '../../src/core/limits.ts';
 import type { Append } from '../../src/core/messages.ts';
@@ -25,6 +24,7 @@ import {
 import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
 import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
+import { fc } from '../harness/property.ts';
 import { batch, bytes } from './arbitraries.ts';
 import { bitFlips, forgeBatch, prefixes } from './frames.ts';
 import { BATCHES, MESSAGES } from './samples.ts';

@@ -1,12 +1,11 @@
 /** Tests how a snapshot is put together from its index and its chunks, and the format of the index. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { chooseChunks } from '../../src/net/rpc/chunk-writer.ts';
 import { type ChunkSource, joinChunks, type ReadRange } from '../../src/wire/chunked-snapshot.ts';
 import { BLOCK_BYTES, encodeBlocks, encodedSizeOf } from '../../src/wire/snapshot-format.ts';
 import { entriesOf, hashOfPiece, packHashes, unpackHashes } from '../../src/wire/snapshot-index.ts';
-import { PROPERTY_SEED } from '../harness/tier.ts';
+import { fc } from '../harness/property.ts';
 import { collect } from '../storage/objects.ts';
 import { bitFlips, prefixes } from './frames.ts';
 import { readGolden } from './golden-files.ts';
@@ -37,7 +36,7 @@ test('any pieces in any arrangement of chunks read like a snapshot in one blob',
       assert.deepEqual(await read(chunkedOf(SNAPSHOT, pieces, packed), { rangeBytes }), contentOf(pieces));
     },
   );
-  await fc.assert(property, { numRuns: 200, seed: PROPERTY_SEED });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test('pieces that alternate between chunks are read in few requests, several at once', async () => {

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { decodeReply, decodeRequest, encodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import { FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type CommandResult, decodeResults, encodeResults, splitResults } from '../../src/wire/results.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES } from '../../src/wire/snapshot.ts';
+import { fc } from '../harness/property.ts';
 import { bytes, clientReply, clientRequest, snapshot } from './arbitraries.ts';
 import { bitFlips, forge, prefixes } from './frames.ts';
 import { MESSAGES, REPLIES, REQUESTS, SNAPSHOT } from './samples.ts';

@@ -1,7 +1,6 @@
 /** Tests the handshake of a link: which peers are accepted or refused, and what each side learns. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
 import {
   ANY_CLUSTER,
   acceptAnswer,
@@ -16,6 +15,7 @@ import {
 } from '../../src/wire/handshake.ts';
 import { encodeMessage } from '../../src/wire/message.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/wire/protocols.ts';
+import { fc } from '../harness/property.ts';
 import { handshake } from './arbitraries.ts';
 import { forge } from './frames.ts';
 import { HANDSHAKES, MESSAGES } from './samples.ts';

@@ -5,7 +5,6 @@
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import fc from 'fast-check';
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { MAX_FRAME_BYTES, MAX_INTEGER } from '../../src/core/limits.ts';
@@ -15,6 +14,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage, framesBatches } from '../../src/wire/message.ts';
+import { fc } from '../harness/property.ts';
 import { budget } from '../harness/tier.ts';
 import { message, messages } from './arbitraries.ts';
 import { forge, headBytesOf, resealed } from './frames.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
 import { BLOCK_BYTES, encodeBlocks, PieceReader } from '../../src/wire/snapshot-format.ts';
+import { fc } from '../harness/property.ts';
 
 const sizes = fc.array(
   fc.oneof(

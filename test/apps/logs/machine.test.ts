@@ -1,9 +1,9 @@
 /** Tests the state machine of named logs: against a model made of lists, across snapshots, and with malformed input. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import type { AppendOptions, NamedLog } from '../../../src/apps/logs/client/named-log.ts';
 import { encodeOperation, OPERATION } from '../../../src/apps/logs/format/operations.ts';
+import { fc } from '../../harness/property.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const NAMES = ['a', 'b', 'c'] as const;

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import fc from 'fast-check';
 import type { NamedLog } from '../../../src/apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { decodeAnswers, encodeOperation, OPERATION, STATUS } from '../../../src/apps/logs/format/operations.ts';
@@ -11,7 +10,7 @@ import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
-import { PROPERTY_SEED } from '../../harness/tier.ts';
+import { fc } from '../../harness/property.ts';
 import { LocalLogs } from './local-logs.ts';
 import { simulate } from './simulated-time.ts';
 
@@ -150,7 +149,7 @@ test('whatever happens to the commands, the log holds the start of the burst, an
       if (typeof outcome === 'number') assert.equal(found[position], outcome);
       else assert.ok(position >= found.length || outcome.outcome === 'unknown');
   });
-  await fc.assert(run, { numRuns: 100, seed: PROPERTY_SEED });
+  await fc.assert(run, { numRuns: 100 });
 });
 
 test('the lanes survive a snapshot, and the lane that was used least recently is forgotten', () => {

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
-import fc from 'fast-check';
 import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
 import { decodeFlushedPage } from '../../../src/apps/logs/format/flushed-page.ts';
 import { decodePage, encodeRead, type LogRecord } from '../../../src/apps/logs/format/queries.ts';
@@ -19,6 +18,7 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
 import { MAX_LATER_DATA_BLOBS } from '../../../src/wire/data-blob.ts';
+import { fc } from '../../harness/property.ts';
 import { FlushedLogs } from './flushed-logs.ts';
 import { MemoryDataBlobs } from './memory-data-blobs.ts';
 

@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as settled } from 'node:timers/promises';
-import fc from 'fast-check';
 import { CommitBarrier } from '../../../src/apps/redis/commit-barrier.ts';
 import { ReplicationJoiner } from '../../../src/apps/redis/replication/entries.ts';
 import { MAX_ENTRY_BYTES } from '../../../src/core/limits.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { fc } from '../../harness/property.ts';
 
 const START = 1000;
 

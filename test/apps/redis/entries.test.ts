@@ -1,13 +1,13 @@
 /** Tests how the replication stream of Redis is split into log entries and joined again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import {
   capabilitiesEntry,
   ReplicationJoiner,
   replicationEntries,
 } from '../../../src/apps/redis/replication/entries.ts';
 import { MAX_ENTRY_BYTES } from '../../../src/core/limits.ts';
+import { fc } from '../../harness/property.ts';
 
 const patterned = (length: number, seed: number): Buffer => Buffer.alloc(length, `${seed} abcdefg`);
 

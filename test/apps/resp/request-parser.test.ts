@@ -1,8 +1,8 @@
 /** Tests the parser of RESP requests with valid, malformed and oversized input that is split at arbitrary points. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { ProtocolError, RequestParser, TooLarge } from '../../../src/apps/resp/request-parser.ts';
+import { fc } from '../../harness/property.ts';
 
 const words = fc.array(fc.uint8Array({ maxLength: 40 }).map(Buffer.from), { minLength: 1, maxLength: 6 });
 

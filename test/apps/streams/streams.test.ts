@@ -7,7 +7,6 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer } from '@durable-streams/client';
-import fc from 'fast-check';
 import { PART_BYTES } from '../../../src/apps/logs/format/flushed-page.ts';
 import { isJson, joinMessages, splitMessages } from '../../../src/apps/logs/format/json.ts';
 import { QUERY } from '../../../src/apps/logs/format/queries.ts';
@@ -15,6 +14,7 @@ import { STREAM_STATUS } from '../../../src/apps/logs/format/streams.ts';
 import { Producers } from '../../../src/apps/logs/state/producers.ts';
 import { StreamStore } from '../../../src/apps/streams/store.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { fc } from '../../harness/property.ts';
 import { LocalLogs } from '../logs/local-logs.ts';
 import { JSON_TYPE, localStreams, producer, TEXT } from './local-streams.ts';
 

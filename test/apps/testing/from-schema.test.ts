@@ -1,9 +1,9 @@
 /** Tests the inputs that `checkMachine` draws from a JSON Schema, by validating them with the original Zod schema. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { z } from 'zod';
 import { arbitraryOf, type JsonSchema } from '../../../src/apps/testing/check/from-schema.ts';
+import { fc } from '../../harness/property.ts';
 
 const Tree: z.ZodType = z.object({ children: z.array(z.lazy(() => Tree)) });
 const SCALARS = [

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
 import { z } from 'zod';
 import { TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
 import { timersService } from '../../../src/apps/typed/server/services.ts';
@@ -18,6 +17,7 @@ import type { LogService } from '../../../src/node/client/log-service.ts';
 import type { BuiltInContext } from '../../../src/node/worker/built-in-service.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { fc } from '../../harness/property.ts';
 import { Running } from './runtime/running.ts';
 
 const INPUT = Uint8Array.of(7);

@@ -1,9 +1,9 @@
 /** Compares the JavaScript fallback that clients use without the native addon with the addon itself. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { addon } from '../../../src/base/addon/addon.ts';
 import { plainCrc32c } from '../../../src/base/addon/portable.ts';
+import { fc } from '../../harness/property.ts';
 
 test('the JavaScript CRC32C gives the same checksums as the native one', () => {
   assert.equal(plainCrc32c(Buffer.from('123456789')), 0xe3069283);

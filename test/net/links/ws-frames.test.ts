@@ -2,13 +2,12 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
-import fc from 'fast-check';
 import { DirectReads } from '../../../src/net/links/transport/direct-reads.ts';
 import { holdMessage, MessageJoiner, releaseMessage } from '../../../src/net/links/transport/large-messages.ts';
 import { ReadBuffers } from '../../../src/net/links/transport/read-buffers.ts';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
 import { Receiver, Sender } from '../../../src/net/links/transport/ws-library.ts';
-import { PROPERTY_SEED } from '../../harness/tier.ts';
+import { fc } from '../../harness/property.ts';
 import { dial, type End, LIMITS, type Limits, rawUpgraded, Server } from './ends.ts';
 
 const transport = await selectTransport('ws');
@@ -173,7 +172,7 @@ test('messages arrive unchanged through the joiner, wherever reads end and wheth
       assert.equal(received.length, sent.length);
       assert.ok(sent.every((payload, turn) => payload.equals(received[turn]!)));
     }),
-    { numRuns: 100, seed: PROPERTY_SEED },
+    { numRuns: 100 },
   );
 });
 

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { Batcher } from '../../../src/net/rpc/batcher.ts';
 import { type Call, Calls } from '../../../src/node/client/calls.ts';
@@ -13,7 +12,7 @@ import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../..
 import { type CommandResult, encodeResults } from '../../../src/wire/results.ts';
 import { encodeThrown } from '../../../src/wire/thrown-error.ts';
 import { detached } from '../../harness/detached.ts';
-import { PROPERTY_SEED } from '../../harness/tier.ts';
+import { fc } from '../../harness/property.ts';
 
 const text = (bytes: unknown): string => Buffer.from(bytes as Uint8Array).toString();
 const ok = (result: string): CommandResult => ({ failed: false, bytes: Buffer.from(result) });
@@ -250,6 +249,6 @@ it('results of any size from one large answer are intact, and each keeps little 
       assert.deepEqual(results, expected);
       for (const { buffer, length } of results) assert.ok(buffer.byteLength <= Math.max(8192, 4 * length));
     }),
-    { numRuns: 30, seed: PROPERTY_SEED },
+    { numRuns: 30 },
   );
 });

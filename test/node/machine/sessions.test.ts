@@ -1,7 +1,6 @@
 /** Tests the session table, which makes a repeated call take effect only once. Some tests use generated histories. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { Session } from '../../../src/node/client/session.ts';
 import {
   type KeptAnswer,
@@ -12,7 +11,7 @@ import {
 } from '../../../src/node/machine/sessions.ts';
 import { decodeResults, encodeResults } from '../../../src/wire/results.ts';
 import { encodeBlocks, PieceReader } from '../../../src/wire/snapshot-format.ts';
-import { PROPERTY_SEED } from '../../harness/tier.ts';
+import { fc } from '../../harness/property.ts';
 
 const bytesOf = (table: Sessions): Buffer => Buffer.concat([...encodeBlocks(table.snapshot())]);
 
@@ -55,7 +54,6 @@ describe('a frozen session table', () => {
         }
         assert.deepEqual(texts(found), expected);
       }),
-      { seed: PROPERTY_SEED },
     );
   });
 

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { StoredHistory } from '../../../src/node/worker/built-in-service.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
@@ -14,8 +13,8 @@ import { AT_ONCE, Scrubber } from '../../../src/ops/archive/scrub/scrubber.ts';
 import type { Store } from '../../../src/ops/archive/store/store.ts';
 import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
 import type { Chunk } from '../../../src/wire/snapshot.ts';
+import { fc } from '../../harness/property.ts';
 import { ROOT } from '../../harness/root.ts';
-import { PROPERTY_SEED } from '../../harness/tier.ts';
 import { blocksIn, type Chunked, chunkedOf, chunkOf, contentOf } from '../../wire/pieces.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 import { damage } from '../operator/archive/archived.ts';
@@ -192,7 +191,6 @@ test('uploads by several leaders and runs of retention may overlap in any way', 
   const step = fc.tuple(fc.nat(jobs.length - 1), fc.integer({ min: 1, max: 20 }));
   await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 6, maxLength: 16 }), overlap), {
     numRuns: 50,
-    seed: PROPERTY_SEED,
   });
 });
 

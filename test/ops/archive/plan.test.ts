@@ -6,7 +6,6 @@
 import assert from 'node:assert/strict';
 import { rmSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import type { Archive } from '../../../src/ops/archive/archive.ts';
 import {
   dataBlobKey,
@@ -23,6 +22,7 @@ import { holesOf, type Restorable, spansOf } from '../../../src/ops/archive/plan
 import { prune } from '../../../src/ops/archive/prune.ts';
 import { historyFrom, historyOfOneCode } from '../../../src/ops/operator/archive/history.ts';
 import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
+import { fc } from '../../harness/property.ts';
 import { budget } from '../../harness/tier.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 import { sourceOf } from '../operator/snapshot-sources.ts';

@@ -1,8 +1,8 @@
 /** Tests that guarded code on a host in any time zone gets the results that plain JavaScript gets in UTC. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { installDeterminismGuards, within } from '../../../../src/apps/typed/runtime/determinism.ts';
+import { fc } from '../../../harness/property.ts';
 
 installDeterminismGuards();
 

@@ -1,10 +1,9 @@
 /** Tests the fingerprint of a call against a plain definition: decode the input, sort its properties, and compare. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { fingerprintOf } from '../../../../src/apps/typed/keys/hashes.ts';
 import { encodeValue } from '../../../../src/apps/typed/values/index.ts';
-import { PROPERTY_SEED } from '../../../harness/tier.ts';
+import { fc } from '../../../harness/property.ts';
 import { value } from '../values/arbitraries.ts';
 
 const of = (input: unknown, name = 'name'): string => fingerprintOf({ name, key: '', input: encodeValue(input) });
@@ -27,10 +26,7 @@ const disguised = (properties: Properties): object =>
   Object.setPrototypeOf(Object.fromEntries([['an absent one', undefined], ...properties.toReversed()]), null);
 
 test('the fingerprint ignores the order of properties, undefined properties and prototypes', () => {
-  fc.assert(
-    fc.property(value, (one) => of(one) === of(rebuilt(one, disguised))),
-    { seed: PROPERTY_SEED },
-  );
+  fc.assert(fc.property(value, (one) => of(one) === of(rebuilt(one, disguised))));
   const large = { b: 'x'.repeat(20_000), a: Object.fromEntries(Array.from('wvutsrqponmlkjihg', (name) => [name, 1])) };
   assert.equal(of(large), of(rebuilt(large, disguised)));
 });

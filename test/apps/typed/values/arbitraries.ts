@@ -1,5 +1,5 @@
 /** Generators of the values that a typed state can hold, and helpers to compare and copy such values. */
-import fc from 'fast-check';
+import { fc } from '../../../harness/property.ts';
 
 export const text = fc.oneof(
   fc.constantFrom(

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { decodeValue, encodeValue, MalformedValue, Store } from '../../../../src/apps/typed/values/index.ts';
+import { fc } from '../../../harness/property.ts';
 import { describe, value } from './arbitraries.ts';
 
 // The values of test/golden/values-v1.json.

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { decodeValue, encodeValue, nativeCopy, Store } from '../../../../src/apps/typed/values/index.ts';
-import { budget, PROPERTY_SEED } from '../../../harness/tier.ts';
+import { fc } from '../../../harness/property.ts';
+import { budget } from '../../../harness/tier.ts';
 import { container, describe, primitive, text, treeOf, value } from './arbitraries.ts';
 import { piecesOf } from './frozen.ts';
 
@@ -143,6 +143,6 @@ for (const ballast of ['', BALLAST]) {
       for (const pieces of [store.snapshot(), piecesOf(store)])
         assert.equal(described(Store.restore(pieces)), describe(model));
     });
-    fc.assert(property, { numRuns: budget(300, 20_000), seed: PROPERTY_SEED });
+    fc.assert(property, { numRuns: budget(300, 20_000) });
   });
 }

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { draftOf, encodeValue, MalformedValue, Store } from '../../../../src/apps/typed/values/index.ts';
 import type { Container } from '../../../../src/apps/typed/values/nodes.ts';
 import { Pages } from '../../../../src/apps/typed/values/pages.ts';
+import { fc } from '../../../harness/property.ts';
 import { piecesOf, snapshotOf } from './frozen.ts';
 
 const range = (count: number): number[] => Array.from({ length: count }, (_, number) => number);
@@ -307,7 +307,7 @@ test('a snapshot with damaged bytes is refused by the restore, before any page i
     piece[isAtEnd ? piece.length - 1 - (at % 40) : at % piece.length]! ^= 1 + byte;
     assert.throws(() => Store.restore(damaged), MalformedValue);
   });
-  fc.assert(property, { numRuns: 400, seed: 1 });
+  fc.assert(property, { numRuns: 400 });
 });
 
 test('a forged snapshot is refused for its form, whatever its hashes are', () => {

@@ -1,8 +1,8 @@
 /** Tests that the fast path for an event's JSON either agrees with `JSON.stringify` or declines the value. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { simpleJsonOf } from '../../../../src/apps/typed/values/simple-json.ts';
+import { fc } from '../../../harness/property.ts';
 
 function isWritten(value: unknown): boolean {
   const bytes = simpleJsonOf(value);

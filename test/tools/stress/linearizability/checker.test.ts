@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { checkHistory } from '../../../../src/tools/stress/linearizability/check.ts';
 import {
   type Action,
@@ -13,6 +12,7 @@ import {
 } from '../../../../src/tools/stress/linearizability/history.ts';
 import { perform, type Value } from '../../../../src/tools/stress/linearizability/model.ts';
 import { Recorder } from '../../../../src/tools/stress/linearizability/recorder.ts';
+import { fc } from '../../../harness/property.ts';
 import { isLinearizable } from './naive.ts';
 
 /** `[client, action, startedAt, endedAt or how it ended, result]`, all on one key. */
