@@ -174,11 +174,8 @@ export class ServedMachines {
     if (absent !== undefined) return `the machine ${absent.wanted.name} is not ready: ${absent.whyAbsent}`;
     const late = this.#served.find(({ thread }) => !thread.hasSettled);
     if (late === undefined) return null;
-    // Every worker reports this error until the first answer of a scribe, so it is no sign of an outage here.
-    const why = late.thread.notReady?.replace(
-      /^UNREACHABLE: no scribe answers/,
-      'its worker is connecting to the scribes',
-    );
+    // Every worker reports this code until the first answer of a scribe, so it is no sign of an outage here.
+    const why = late.thread.notReady?.replace(/^UNREACHABLE: /, '');
     return `the shard ${late.label} is not ready: ${why}`;
   }
 

@@ -498,7 +498,10 @@ export class WorkerNode implements LogService {
     return this.#current === null || this.#crashLoop.isBackingOff
       ? new ScriptoriumError('STATE_MACHINE_FAILED', 'the state machine is being rebuilt', { outcome: 'not-executed' })
       : (this.#current.restoring ??
-          new ScriptoriumError('UNREACHABLE', `no scribe answers at ${this.#contacts.join(', ')}`));
+          new ScriptoriumError(
+            'UNREACHABLE',
+            `the worker is still connecting to the scribes at ${this.#contacts.join(', ')}`,
+          ));
   }
 
   /**

@@ -77,7 +77,7 @@ export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
     return new ScriptoriumError('HALTED', `no scribe that answers can read entry ${halted}; nothing is skipped`);
   const isReached = (uuid: StorageUuid): boolean => core.linked(scribeKey(uuid));
   if (isVoteQuorum(configuration.configuration, isReached))
-    return new ScriptoriumError('NO_LEADER', 'no leader is known at the moment');
+    return new ScriptoriumError('NO_LEADER', 'the worker knows no leader at the moment');
   const voters = votersOf(configuration.configuration);
   const missing = voters.filter(({ storageUuid }) => !isReached(storageUuid));
   const names = missing.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ');

@@ -53,7 +53,7 @@ export const DERIVED_ALARMS = {
   'silent-server': {
     severity: 'bad',
     costs: 'the cluster survives fewer further failures, or none',
-    remedy: 'start the server again; replace a scribe whose disk is lost with `members replace`',
+    remedy: 'start the server again; if its disk or its host is lost, follow "Replace a host" in the manual',
   },
   'wrong-address': {
     severity: 'bad',
