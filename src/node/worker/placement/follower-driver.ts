@@ -126,6 +126,8 @@ export class FollowerDriver implements DriverObserver {
           this.#pollSoon();
         },
         (cause: unknown) => {
+          // A worker that has lost its leadership leaves the change to the next leader.
+          if (!this.#leads) return;
           // The first attempt of a new leader may come before the leader can change its configuration.
           const alarm = { key: ARCHIVE_FAILURE, cause, forMillis: 2 * ROUND_MILLIS };
           if (this.#hasArchiveFailed) alarms.raise(FAILING_JOB, ARCHIVE_FAILURE, alarm);
