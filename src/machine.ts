@@ -6,6 +6,7 @@
 
 export type { AsJson, EventLog, EventLogs } from './apps/typed/client/event-logs.ts';
 export type { FailedTimer, FailedTimers } from './apps/typed/client/failed-timers.ts';
+export { callsIn, type LoggedCall } from './apps/typed/client/logged-calls.ts';
 export {
   type CallArguments,
   type CommandOptions,

@@ -33,8 +33,8 @@ declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortS
 const GIVEN_TYPED = `
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import { buildMachine, Client, type EmbeddedNode, startNode } from 'scriptorium';
-import { defineMachine, deliveriesOf, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
+import { buildMachine, Client, committedCommands, type EmbeddedNode, startNode } from 'scriptorium';
+import { callsIn, defineMachine, deliveriesOf, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
 import { checkMachine, type TestCluster, testCluster, testMachine, testMachines } from 'scriptorium/testing';
 import { z } from 'zod';
 import seats, { default as machine, default as version2 } from './seats.js';

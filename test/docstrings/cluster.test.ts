@@ -136,15 +136,17 @@ const counting = shared(async (owner) => {
 const startCounter = (owner: Owner, place: { address: string; peers?: string[] }) =>
   owner.own(main.startNode({ directory: temporaryDirectory(), machine: COUNTER, ...SMALL_DISK, ...place }));
 
-/** A lone node that runs the seats of examples/, and named logs beside them. */
-const lone = shared(async (owner) => {
+/** Starts a lone node that runs the seats of examples/, and named logs beside them. */
+async function startSeats(owner: Owner) {
   const address = await freeAddress();
   const node = await owner.own(
     main.startNode({ directory: temporaryDirectory(), machine: seats, address, ...SMALL_DISK }),
   );
   await node.commands.hold(CLAIM, LONG_DEADLINE);
   return node;
-});
+}
+
+const lone = shared(startSeats);
 
 const trio = shared(async (owner) => {
   const peers = await freeAddresses(3);
@@ -388,6 +390,10 @@ const SPECIAL: Readonly<Record<string, Special>> = {
   'node/worker/node.ts setScribeAddresses': OWN_WORKER,
   'node/worker/node.ts stop': OWN_WORKER,
   'node/worker/node.ts kill': OWN_WORKER,
+  'apps/typed/client/logged-calls.ts callsIn': {
+    // The shared node may have dropped its commands for a snapshot.
+    given: { node: startSeats },
+  },
   'committed-commands.ts committedCommands': {
     // The shared cluster may have dropped these commands for a snapshot.
     given: {
