@@ -1,10 +1,10 @@
 /** Converts errors of the file system to a ScriptoriumError that tells the user what is wrong. */
 
+import { dirname } from 'node:path';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { exhausted, isShortage } from '../base/shortage.ts';
 
 const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
-  ENOENT: ['BAD_OPTION', 'its parent directory does not exist'],
   ENOTDIR: ['BAD_OPTION', 'a part of the path is not a directory'],
   EISDIR: ['BAD_OPTION', 'it is a directory'],
   EEXIST: ['NOT_EMPTY', 'it already exists, and will not be overwritten'],
@@ -20,7 +20,8 @@ const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
 /** Converts the system error `cause`, from an attempt to create `path`, to a ScriptoriumError. */
 export function cannotMake(path: string, cause: unknown): ScriptoriumError {
   const { code = '', message } = cause as NodeJS.ErrnoException;
-  const [meaning, reason] = MEANINGS[code] ?? (['IO_ERROR', message] as const);
+  const noParent = ['BAD_OPTION', `the directory ${dirname(path)} does not exist`] as const;
+  const [meaning, reason] = code === 'ENOENT' ? noParent : (MEANINGS[code] ?? (['IO_ERROR', message] as const));
   return new ScriptoriumError(meaning, `cannot make ${path}: ${reason}`, { cause });
 }
 

@@ -53,6 +53,6 @@ export class ScribeReadiness {
     if (!isLed) return null;
     const { agreed, commit } = following;
     const isBehind = agreed < (this.#commitSamples[0] ?? commit);
-    return isBehind ? `behind: it has ${agreed} of ${commit} committed entries` : null;
+    return isBehind ? `behind: its copy is at index ${agreed}, and the log is at index ${commit}` : null;
   }
 }

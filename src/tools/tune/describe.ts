@@ -85,7 +85,7 @@ function verdictOf(report: TuneReport) {
   const again = `measured again, it gave ${gives} than ${before}`;
   const text = {
     unmeasured: `Not compared: the measurement ended before ${defaults} were compared with others.`,
-    unsure: `No clear gain: the rounds vary too much to show that ${other} beats ${before}. Change nothing, or give more --seconds.`,
+    unsure: `No clear gain: ${other} looked best at first, but repeated rounds vary too much to show that it beats ${before}. Change nothing, or give more --seconds.`,
     level: `Keep ${defaults}: no gain over ${formatShare(WORTH)} was confirmed near this load${goal ? ` within ${goal.text}` : ''}.`,
     behind: `Set ${other}: it gives ${gives} than ${before}.${isRunning ? ' tune --apply would set it.' : ''}`,
     kept: `Applied ${other}: ${again}. A server loses it when it restarts, unless it is in its settings file. tune --undo takes it back.`,

@@ -109,7 +109,7 @@ export const newProject = defineCommand({
       for (const name of [...(await readdir(STARTER)), '.gitignore', 'tsconfig.json', 'package.json', 'vendor'])
         await rm(join(directory, name), { recursive: true, force: true });
       signal.throwIfAborted();
-      throw cannotMake(`a project in ${directory}`, cause);
+      throw cannotMake(directory, cause);
     }
     print(`The project is in ${directory}, and its README.md explains it. Run these commands there:\n`);
     print('  npm install\n  npm test          # tests the state machine\n  npm run cluster   # starts three copies');

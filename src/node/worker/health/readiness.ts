@@ -95,7 +95,8 @@ export class Readiness {
   }
 }
 
-const behind = (applied: number, commit: number): string => `behind: ${applied} of ${commit} entries are applied`;
+const behind = (applied: number, commit: number): string =>
+  `behind: its state is at index ${applied}, and the log is at index ${commit}`;
 
 /**
  * Logs when scribes, the quorum or the leader come and go. Ignores brief changes, and rate-limits frequent ones. What

@@ -18,7 +18,7 @@ export const DERIVED_ALARMS = {
   'no-leader': {
     severity: 'bad',
     costs: 'clients can neither write nor read',
-    remedy: 'start a worker; if workers are running, their logs say why none is elected',
+    remedy: 'wait if the servers have just started; otherwise start a worker, or see in the logs why none is elected',
   },
   'halted-log': {
     severity: 'bad',
