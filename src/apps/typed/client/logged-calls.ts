@@ -1,8 +1,12 @@
 /** Decodes the commands in a typed machine's log, for example to find the moment of a mistake before a restore. */
+
+import { isBytes } from '../../../base/bytes.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { checkBytes } from '../../../node/client/commands.ts';
+import { checkArgument, rule } from '../../../base/options.ts';
 import { decodeCalls, TYPED_COMMAND } from '../format/calls.ts';
 import { decodeValue } from '../values/index.ts';
+
+const BYTES = rule('a Uint8Array', isBytes);
 
 /** A call of a typed machine's command, as the log stores it. */
 export interface LoggedCall {
@@ -23,7 +27,7 @@ export interface LoggedCall {
  * @throws BAD_OPTION if `command` is not a Uint8Array. BAD_FRAME if its calls are malformed.
  */
 export function callsIn(command: Uint8Array): LoggedCall[] {
-  checkBytes('command', command);
+  checkArgument('command', command, BYTES);
   if (command[0] !== TYPED_COMMAND.calls) return [];
   try {
     return decodeCalls(command).map(({ name, input }) => ({ name, input: decodeValue(input) }));
