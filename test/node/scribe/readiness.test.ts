@@ -20,7 +20,7 @@ test('a scribe that is still joining is not ready', () => {
 
 test('a scribe that is behind is ready only while it keeps up with the previous sample of the commit index', () => {
   const readiness = new ScribeReadiness();
-  assert.match(readiness.whyNot(SOUND, led(5, 105), 1000) ?? '', /5 of 105/);
+  assert.match(readiness.whyNot(SOUND, led(5, 105), 1000) ?? '', /at index 5, .* at index 105/);
   readiness.sample(led(5, 105));
   readiness.sample(led(190, 200));
   assert.equal(readiness.whyNot(SOUND, led(190, 210), 1000), null);
