@@ -988,6 +988,15 @@ describe('the health checker', () => {
     assert.deepEqual([...planted].toSorted(), Object.keys(ALL_ALARMS).toSorted());
   });
 
+  test('does not advise deleting a machine while a silent server may run it', () => {
+    const remedyWith = (unreachableWorkers: string[]) =>
+      checkHealth(factsWith({ shards: [seats(0, { workers: [] })], unreachableWorkers })).find(
+        ({ code }) => code === 'machine-without-worker',
+      )!.remedy;
+    assert.match(remedyWith([]), /machines delete/);
+    assert.doesNotMatch(remedyWith(['w3:1']), /delete/);
+  });
+
   test('does not call a previous secret droppable while a server is silent', () => {
     const codes = checkHealth(factsWith({ ...CHANGED, unreachableWorkers: ['w3:1'] })).map(({ code }) => code);
     assert.deepEqual(codes, ['silent-server', 'changing-secret']);

@@ -115,23 +115,27 @@ const STILL_STARTING: Alarm = {
   remedy: 'wait; if the alarm stays, read the log output of the worker that `worker-not-ready` names',
 };
 
+const PERHAPS_SILENT = {
+  message: 'no worker for it was found, but some servers do not answer',
+  remedy: 'first bring back the servers that `silent-server` names, and then look again',
+};
+
 /**
  * Reports each machine of which no shard has a worker, and each other shard that has none. If a process is still
  * starting a worker for the shard, the advice is to wait, and not to start a worker or to delete the machine.
+ * Nor is that the advice while a server is silent, because that server may run the shard.
  */
-function checkWorkers(facts: ClusterFacts): readonly Alarm[] {
+function checkWorkers(facts: ClusterFacts, isAnySilent: boolean): readonly Alarm[] {
   const { shards = [] } = facts.cluster;
   const starting = new Set(serversIn(facts).flatMap(({ awaitedShards }) => awaitedShards ?? []));
   const isGiven = (shard: ShardStatus): boolean => hasWorker(shard) || starting.has(shard.label);
+  const message = 'no running worker was given it';
+  const doubt = isAnySilent ? PERHAPS_SILENT : {};
   return [...new Set(shards.map(({ machine }) => machine))].flatMap((name) => {
     const own = shards.filter(({ machine }) => machine === name);
     if (!own.some(isGiven))
-      return alarm('machine-without-worker', { subject: `machine ${name}`, message: 'no running worker was given it' });
-    const found = alarm('shard-without-worker', {
-      subject: CLUSTER,
-      state: 'no worker',
-      message: 'no running worker was given it',
-    });
+      return { ...alarm('machine-without-worker', { subject: `machine ${name}`, message }), ...doubt };
+    const found = { ...alarm('shard-without-worker', { subject: CLUSTER, state: 'no worker', message }), ...doubt };
     return own.flatMap((shard) => (hasWorker(shard) ? [] : inShard(shard, isGiven(shard) ? STILL_STARTING : found)));
   });
 }
@@ -168,5 +172,6 @@ export function withShardAlarms(
       ...(isFull ? [] : checkQuota(shard)),
     ].map((own) => inShard(shard, own));
   });
-  return [...shared, ...checkWorkers(facts), ...ofEach];
+  const isAnySilent = [...shared, ...ofEach].some(({ code }) => code === 'silent-server');
+  return [...shared, ...checkWorkers(facts, isAnySilent), ...ofEach];
 }
