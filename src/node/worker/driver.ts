@@ -521,7 +521,11 @@ export class WorkerDriver {
   notLeader(): ScriptoriumError {
     const other = this.otherLeader?.identity;
     // If another worker leads, name that worker in the error: it can serve the call even if this one is halted.
-    if (other !== undefined) return new ScriptoriumError('NOT_LEADER', `${other.workerId} at ${other.address} leads`);
+    if (other !== undefined)
+      return new ScriptoriumError(
+        'NOT_LEADER',
+        `the worker that was asked does not lead; ${other.workerId} at ${other.address} leads`,
+      );
     return this.applier.unavailableReason ?? whyNobodyServes(this.#core);
   }
 

@@ -163,7 +163,9 @@ function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored):
   if (cluster.restored?.holds === true) print(HELD);
   const code = codes.at(-1);
   if (code !== undefined)
-    print(`at that point, its state machine was ${code.file} (${code.hash}); start the workers with that code`);
+    print(
+      `at that point, its state machine was ${code.file} (${code.hash}); start the nodes or workers with that code`,
+    );
 }
 
 export const init = defineCommand({

@@ -386,7 +386,7 @@ export class Deploys {
         this.#worker.options.readiness.logFailedWork(
           'error',
           { error: message },
-          'the code that the workers were started with was not deployed',
+          'the code that the workers were started with was not deployed; the leader will try again',
         );
       const doubled = Math.min(MAX_RETRY_MILLIS, 2 * (this.#refusal?.pauseMillis ?? MIN_RETRY_MILLIS / 2));
       const pauseMillis = isShortage(error) ? MIN_RETRY_MILLIS : doubled;

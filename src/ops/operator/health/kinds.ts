@@ -13,7 +13,7 @@ export const DERIVED_ALARMS = {
   'no-quorum': {
     severity: 'bad',
     costs: 'nothing new can be written',
-    remedy: 'start the scribes that are down, or free space on their disks',
+    remedy: 'start the scribes that are down, or free space on their disks; if they run, check their load and network',
   },
   'no-leader': {
     severity: 'bad',
