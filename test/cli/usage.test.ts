@@ -46,7 +46,7 @@ describe('usage', () => {
     const { code, stdout, stderr } = await scriptorium('bench', '--dir', join(folder, 'none'));
     assert.match(
       stderr,
-      /^scriptorium: BAD_OPTION: cannot make .*none\/scriptorium-…: the directory .* does not exist \(see docs\/reference\/errors\.md#bad_option\)\n$/,
+      /^scriptorium: BAD_OPTION: cannot make (.*none)\/scriptorium-…: the directory \1 does not exist \(see docs\/reference\/errors\.md#bad_option\)\n$/,
     );
     assert.deepEqual([code, stdout], [2, '']);
   });
@@ -130,7 +130,7 @@ describe('usage', () => {
     [
       'a directory whose parent does not exist',
       ['certificate', 'init', '--dir', 'DIR/none/deeper'],
-      /^cannot make .*deeper: the directory .* does not exist$/,
+      /^cannot make (.*)\/deeper: the directory \1 does not exist$/,
     ],
     ['a directory that cannot be created', ['certificate', 'init', '--dir', '/proc/none'], /^cannot make \/proc\/none/],
     ['members without a subcommand', ['members'], /^members needs one of list, add, remove, replace, moved, quorums$/],
@@ -159,12 +159,12 @@ describe('usage', () => {
     [
       'a disk to probe that is not there',
       ['probe-disk', '--dir', 'DIR/none'],
-      /^cannot make .*none\/probe-disk-…: the directory .* does not exist$/,
+      /^cannot make (.*none)\/probe-disk-…: the directory \1 does not exist$/,
     ],
     [
       'a report in a directory that does not exist',
       ['bench', '--out', 'DIR/none/report.json'],
-      /^cannot make .*report\.json: the directory .* does not exist$/,
+      /^cannot make (.*)\/report\.json: the directory \1 does not exist$/,
     ],
     [
       'one file for two reports',

@@ -63,7 +63,7 @@ async function addRun(files: BlobFiles, segment: number, block: number, position
 test("S56: no blob is stored once the scribe's directory was deleted", async () => {
   const { files } = await stored();
   rmSync(files.folder.directory, { recursive: true });
-  await assert.rejects(files.store(ID + 1, piecesOf(RECORDS)), /the directory .* does not exist/);
+  await assert.rejects(files.store(ID + 1, piecesOf(RECORDS)), /make (.*)\/[^/]+: the directory \1 does not exist/);
   assert.ok(!existsSync(files.folder.directory));
 });
 
