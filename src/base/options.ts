@@ -5,6 +5,7 @@
  * Limits that depend on other options are checked where the option is used.
  */
 import { inspect } from 'node:util';
+import { isBytes } from './bytes.ts';
 import { ScriptoriumError } from './errors.ts';
 
 /** Which values an option or an argument may have. */
@@ -36,6 +37,7 @@ export const BOOLEAN = rule('true or false', (value) => typeof value === 'boolea
 export const NUMBER = rule('a number', (value) => typeof value === 'number');
 export const FUNCTION = rule('a function', (value) => typeof value === 'function');
 export const TEXT = rule('a string that is not empty', (value) => typeof value === 'string' && value !== '');
+export const BYTES = rule('a Uint8Array that is not detached', isBytes);
 export const OBJECT = rule('an object', (value) => typeof value === 'object' && !!value && !Array.isArray(value));
 
 export const integer = (min: number, max = Number.MAX_SAFE_INTEGER): Rule =>

@@ -9,7 +9,17 @@ import { onAbort } from '../base/abort.ts';
 import { isBytes } from '../base/bytes.ts';
 import { systemClock } from '../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
-import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck, required, rule, SIGNAL } from '../base/options.ts';
+import {
+  BOOLEAN,
+  BYTES,
+  checkArgument,
+  INDEX,
+  integer,
+  optionsCheck,
+  required,
+  rule,
+  SIGNAL,
+} from '../base/options.ts';
 import { assert } from '../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
@@ -99,7 +109,6 @@ export interface FollowOptions {
   readonly signal?: AbortSignal;
 }
 
-const BYTES = rule('a Uint8Array that is not detached', isBytes);
 const PIECES = rule(
   'an iterable or a stream of Uint8Arrays, such as [bytes]',
   (value) =>

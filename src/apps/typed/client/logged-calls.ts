@@ -1,12 +1,9 @@
 /** Decodes the commands in a typed machine's log, for example to find the moment of a mistake before a restore. */
 
-import { isBytes } from '../../../base/bytes.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { checkArgument, rule } from '../../../base/options.ts';
+import { BYTES, checkArgument } from '../../../base/options.ts';
 import { decodeCalls, TYPED_COMMAND } from '../format/calls.ts';
 import { decodeValue } from '../values/index.ts';
-
-const BYTES = rule('a Uint8Array', isBytes);
 
 /** A call of a typed machine's command, as the log stores it. */
 export interface LoggedCall {
