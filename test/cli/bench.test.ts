@@ -9,6 +9,7 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { mountMemory } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { madeUpRun } from '../tools/bench/made-up-run.ts';
+import { runHere, succeedHere } from './in-process.ts';
 import { succeed } from './program.ts';
 
 const folder = temporaryDirectory();
@@ -20,9 +21,7 @@ test('bench verifies every write and leaves only the requested reports behind', 
   ]);
   const load = ['--workload', 'journal', '--queue-depth', '8,64', '--seconds', '1', '--warmup-seconds', '0'];
   const stdout = await succeed('bench', ...load, ...files, '--dir', folder, '--allow-buffered');
-  const [, found, written] =
-    /^Verdict .*\s([\d,]+)\s+of\s+([\d,]+)\s+acknowledged\s+writes\s+found/m.exec(stdout) ?? [];
-  assert.ok(found !== undefined && found !== '0' && found === written, stdout);
+  assert.match(stdout, /^Verdict .*\sall\s+[1-9][\d,]*\s+acknowledged\s+writes\s+are\s+accounted\s+for$/m);
   assert.deepEqual(readdirSync(folder).sort(), ['run.hlog', 'run.html', 'run.json']);
   const report = JSON.parse(readFileSync(join(folder, 'run.json'), 'utf8'));
   assert.deepEqual(
@@ -66,14 +65,14 @@ test('bench compare exits with 5 when a regression exceeds --fail-below', async 
 
 test('bench compare exits with 7 when noise leaves a result on both sides of --fail-below', async () => {
   const reports = [await reportOf('before.json', 10), await reportOf('after.json', 11.125)];
-  const { code, stdout } = await scriptorium('bench', 'compare', ...reports, '--fail-below', '0.9');
+  const { code, stdout } = await runHere('bench', 'compare', ...reports, '--fail-below', '0.9');
   assert.match(stdout, /^Verdict +! Too noisy to tell/);
   assert.equal(code, 7);
 });
 
 test('bench compare succeeds when both reports are the same', async () => {
   const before = await reportOf('before.json', 10);
-  await succeed('bench', 'compare', before, before, '--fail-below', '0.9');
+  await succeedHere('bench', 'compare', before, before, '--fail-below', '0.9');
 });
 
 test('bench compare exits with 2 when a file is not a report', async () => {

@@ -140,12 +140,12 @@ function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSat
   );
   return found.map(({ name, running, waiting }) => {
     const quota = waiting > running ? ', as under a CPU quota' : '';
-    const times = `ran ${formatShare(running)} of the time, and waited ${formatShare(waiting)} for a processor of ${host}${quota}`;
+    const times = `ran ${formatShare(running)} of the time, and waited ${formatShare(waiting)} for a processor of the host ${host}${quota}`;
     if (name === THREAD_NAMES.machine) return limit('machine', `its thread ${times}`);
     if (roles[0] === 'load') return limit('load', `its thread ${times}`);
     const kind = roles[0] === 'leader' ? 'leader' : roles.includes('load') ? 'log' : 'scribes';
     const shared = roles.includes('load') && name === THREAD_NAMES.own ? ', which also makes the load,' : '';
-    return limit(kind, `the ${name} of ${id}${shared} ${times}`);
+    return limit(kind, `the ${name} of ${kind === 'leader' ? 'the leading worker' : id}${shared} ${times}`);
   });
 }
 

@@ -78,14 +78,16 @@ export const formatIn = (unit: Answer['unit'], value: number): string =>
 export const formatRange = ({ unit, range }: Answer): string =>
   range?.map((it) => formatIn(unit, it)).join(' to ') ?? '';
 
-const foundOf = ({ of, acknowledged, found, inSnapshot }: ReadBack): string => {
-  const what = of === 'keys' ? 'keys hold their last acknowledged value' : 'acknowledged writes found on the disks';
-  const rest = inSnapshot === 0 ? '' : `, ${formatCount(inSnapshot)} older ones are in a snapshot`;
-  return `${formatCount(found)} of ${formatCount(acknowledged)} ${what}${rest}`;
-};
-
 /** Whether every acknowledged write was found, or has been replaced by a snapshot. */
 const isComplete = ({ acknowledged, found, inSnapshot }: ReadBack): boolean => found + inSnapshot === acknowledged;
+
+function foundOf(readBack: ReadBack): string {
+  const { of, acknowledged, found, inSnapshot } = readBack;
+  const share = isComplete(readBack) ? 'all' : `only ${formatCount(found + inSnapshot)} of`;
+  const what = of === 'keys' ? 'keys hold their last acknowledged value' : 'acknowledged writes are accounted for';
+  const where = `: ${formatCount(found)} were read back, and a snapshot has replaced the older ones`;
+  return `${share} ${formatCount(acknowledged)} ${what}${inSnapshot === 0 ? '' : where}`;
+}
 
 const clauses = (...all: string[]): string => all.filter((text) => text !== '').join('; ');
 
