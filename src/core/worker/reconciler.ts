@@ -386,7 +386,7 @@ export class Reconciler {
   #whyStays(seen: Moment, voter: ScribeMember): string | null {
     const { lists, now } = seen;
     const listers = lists.listersOf(voter);
-    const remedy = 'take it off every list of peers, or start it again';
+    const remedy = 'start it again, or run `scriptorium members replace`, or take it off every list of peers';
     if (listers.length > 0) return `${voter.address} is still listed by ${listers.join(', ')}; ${remedy}`;
     if (!lists.isUnlisted(voter)) return `${voter.address} is listed as a spare`;
     if (!seen.hasAllWorkerAnswers) return UNREPORTED;

@@ -205,7 +205,10 @@ function whyUnformed(answers: readonly Answer[]): string {
       ? ''
       : '. Bring the disks back, or restore a backup with `scriptorium init --from`; only if you want a new, empty ' +
         'cluster, restart the peers without what forbids it';
-  return `no cluster was found, and ${rule}: ${answers.map(describe).join('; ')}${remedy}`;
+  // A silent peer may have a cluster, as a restored node does while it starts.
+  const isAnySilent = answers.some(({ kind }) => kind === 'silent');
+  const found = isAnySilent ? 'no peer with a cluster has answered yet' : 'no cluster was found';
+  return `${found}, and ${rule}: ${answers.map(describe).join('; ')}${remedy}`;
 }
 
 function whyBanned(answer: Answer): string | null {

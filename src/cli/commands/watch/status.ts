@@ -104,6 +104,11 @@ function brokenLines(links: readonly BrokenLink[]): readonly string[] {
   return [...tries].map(([line, from]) => `${from.join(', ')} cannot reach ${line}`);
 }
 
+const describeTolerance = ({ failureTolerance }: ClusterStatus): string =>
+  failureTolerance < 0
+    ? 'none (too few voting scribes are known to be running, up to date and able to store writes)'
+    : `${failureTolerance} (how many more voting scribes may be lost before writes stop)`;
+
 const serversIn = ({ scribes, workers }: ClusterStatus) => [
   ...scribes.filter(answered).map(({ scribeId, links, host }) => ({ id: scribeId, links, host })),
   ...workers.map(({ workerId, links, host }) => ({ id: workerId, links, host })),
@@ -218,7 +223,7 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: str
     );
   if (status.shards !== undefined)
     print(formatTable([SHARD_COLUMNS, ...status.shards.map((shard) => shardRow(shard, alarms).cells)]));
-  print(`failure tolerance: ${status.failureTolerance} (how many more voting scribes may be lost before writes stop)`);
+  print(`failure tolerance: ${describeTolerance(status)}`);
   for (const line of describeServices(status.workers).lines) print(printable(aimedAt(shard, line)));
   for (const line of describeSpares(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
