@@ -31,6 +31,17 @@ async function ask(address: string, ...words: readonly string[]): Promise<unknow
 }
 
 /**
+ * Sends requests, closes the sending side, and returns the replies. A worker that has just stalled takes such a client
+ * for gone, and executes none of its requests (net/request-reader.ts). A slow host causes stalls, so only that case is
+ * tried again. A partial reply is returned.
+ */
+const askAndHalfClose = (address: string, requests: string): Promise<Buffer> =>
+  until('the requests to be executed', async () => {
+    const replies = Buffer.concat(await open(address).end(requests).toArray());
+    return replies.length === 0 || replies.includes('-CLUSTERDOWN') ? undefined : replies;
+  });
+
+/**
  * Restarts the worker `stopped` while a producer pushes jobs at the leader, and consumers wait for them at the address
  * `through`. Every job that was popped must have been delivered.
  */
@@ -96,7 +107,7 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
     const { leader, learner } = await roles(cluster);
     await ask(learner.redis, 'SETRANGE', 'long', '999999', 'x');
     for (const { redis } of [leader, learner]) {
-      const replies = Buffer.concat(await open(redis).end('PING\r\nGET long\r\n').toArray());
+      const replies = await askAndHalfClose(redis, 'PING\r\nGET long\r\n');
       assert.equal(replies.length, '+PONG\r\n$1000000\r\n\r\n'.length + 1_000_000);
       const blocked = open(redis);
       blocked.write('BRPOP nothing 0\r\n');

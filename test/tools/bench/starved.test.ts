@@ -48,8 +48,9 @@ const BUSY_LOOP = moduleOf(
 interface Starved {
   readonly options?: ClusterOptions;
   readonly slowDisks?: number;
-  /** Once `bench` prints a line that matches, all scribes together may write only 24 MiB/s. */
+  /** Once `bench` prints a line that matches, all scribes together may write only `diskMibPerSecond`. */
   readonly diskCappedAt?: RegExp;
+  readonly diskMibPerSecond?: number;
   readonly busy?: 'leader' | 'load';
   readonly flags?: readonly string[];
 }
@@ -58,9 +59,11 @@ const LOAD_BEGINS = /^0 s {2}/;
 
 /** Runs `bench` on a starved cluster. Skips the test and returns null if this machine cannot starve the resource. */
 async function bench(context: TestContext, starved: Starved, plan: readonly string[]): Promise<BenchRun | null> {
-  const { options, slowDisks = 0, diskCappedAt, busy, flags = [] } = starved;
+  const { options, slowDisks = 0, diskCappedAt, diskMibPerSecond = 24, busy, flags = [] } = starved;
   const group =
-    busy === 'load' ? ControlGroup.forProcessor(0.1) : diskCappedAt && ControlGroup.forWrites(tmpdir(), 24 * MIB);
+    busy === 'load'
+      ? ControlGroup.forProcessor(0.1)
+      : diskCappedAt && ControlGroup.forWrites(tmpdir(), diskMibPerSecond * MIB);
   if (typeof group === 'string') return context.skip(group) ?? null;
   context.after(() => group?.remove());
   return await (await Cluster.create({ workers: 1, ...options })).endAfter(async (cluster) => {
@@ -153,7 +156,9 @@ describe('bench names the limit', { skip: noLazyDisk() ?? false }, () => {
   test('in most of the cases above', () => assert.ok(untold.length <= budget(3, 1), untold.join('\n')));
 
   test('and the time of the drop when a disk is throttled midway', async (context) => {
-    const run = await bench(context, { diskCappedAt: /^[4-9] s / }, ['--sustain', '0.15', '--queue-depth', '16']);
+    // The cap is far below what even a slow host writes, or there would be no drop to find.
+    const starved = { diskCappedAt: /^[4-9] s /, diskMibPerSecond: 8 };
+    const run = await bench(context, starved, ['--sustain', '0.15', '--queue-depth', '16']);
     if (run === null) return;
     const [before, after] = run.answers.filter(({ unit }) => unit === 'bytes/s');
     const told = JSON.stringify([run.sustained?.dropSecond, before, after]);
