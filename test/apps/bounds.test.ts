@@ -34,6 +34,7 @@ import { Sessions } from '../../src/node/machine/sessions.ts';
 import { BoundsWatch } from '../../src/node/worker/health/bounds-watch.ts';
 import type { RunningWorker } from '../../src/node/worker/running-worker.ts';
 import { ROOT } from '../harness/root.ts';
+import { budget } from '../harness/tier.ts';
 import { LocalLogs } from './logs/local-logs.ts';
 import { Counter } from './typed/keys/counter.ts';
 import { till } from './typed/rollback/till.ts';
@@ -161,7 +162,7 @@ interface Case {
    * Set if filling 70 % of the bound would take gigabytes or many seconds. The case then stores only a few items, and
    * the alarm is tested by raising the reported use.
    */
-  readonly isTooLarge?: true;
+  readonly isTooLarge?: boolean;
   fill(used: number): readonly Bound[] | Promise<readonly Bound[]>;
 }
 
@@ -292,8 +293,9 @@ const CASES: Readonly<Record<string, Case>> = {
     },
   },
   'waiting-retries': {
-    used: 700_000,
+    used: budget(70_000, 700_000),
     fullest: 'group mail of jobs',
+    isTooLarge: budget(true, false),
     fill(used) {
       const logs = new Table();
       logs.failJobs('few', 3);

@@ -145,14 +145,14 @@ const COMPILER_OPTIONS = {
 };
 
 /**
- * Writes `files` (path to text) into a new project, compiles them into its folder `dist`, and returns the project's
- * directory. The package's declaration files are the same for all projects, so only api-pages.test.ts checks them too.
+ * Writes `files` (path to text) into a new project, and returns the project's directory. The package's declaration
+ * files are the same for all projects, so only api-pages.test.ts has the compiler check them too.
  * The project can import only `scriptorium` and `libraries`.
  */
-export async function compile(
+export function createProject(
   files: Readonly<Record<string, string>>,
   { skipLibCheck = true, libraries = ['@types/node', 'zod'] } = {},
-): Promise<string> {
+): string {
   const folder = writeTree({
     ...files,
     'package.json': '{ "type": "module" }',
@@ -160,6 +160,12 @@ export async function compile(
   });
   linkPackage(folder);
   linkDependencies(folder, libraries);
+  return folder;
+}
+
+/** Creates a project, compiles it into its folder `dist`, and returns the project's directory. */
+export async function compile(...project: Parameters<typeof createProject>): Promise<string> {
+  const folder = createProject(...project);
   await runNode(folder, join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'));
   return folder;
 }

@@ -19,6 +19,7 @@ import { ClusterWatch } from '../../src/ops/operator/monitor/cluster-status.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
+import { succeedHere } from './in-process.ts';
 import { firstLine, start, succeed } from './program.ts';
 
 const PATIENCE_MILLIS = 120_000;
@@ -107,7 +108,7 @@ test('the command line serves, shows and changes the shards of a named machine',
   await alarmsAre('');
 
   await context.test('the metrics and the dashboard have the shards', async () => {
-    await run('machines', 'quota', 'seats', '2GiB');
+    await succeedHere('machines', 'quota', 'seats', '2GiB', ...cluster);
     const metrics = () => fetch(`http://${admin}/metrics`).then((response) => response.text());
     const quota = `scriptorium_shard_quota_bytes{shard="seats/1"} ${2 ** 31}\n`;
     const text = await until(
@@ -139,7 +140,7 @@ test('the command line serves, shows and changes the shards of a named machine',
   await context.test('a machine is deleted only with a confirmation', async () => {
     assert.match(await fail('machines', 'delete', 'seats'), /nothing was deleted.*--confirm seats/);
     assert.deepEqual(await listMachines({ peers }), [{ name: 'seats', shards: 2, quotaBytes: 2 ** 31 }]);
-    await run('machines', 'delete', 'seats', '--confirm', 'seats');
+    await succeedHere('machines', 'delete', 'seats', '--confirm', 'seats', ...cluster);
     assert.equal(await deleteMachine('seats', { peers }), false);
   });
 

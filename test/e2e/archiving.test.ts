@@ -15,6 +15,7 @@ import { committedCommands } from '../../src/ops/operator/control/committed-comm
 import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere, succeedHere } from '../cli/in-process.ts';
 import { operate, succeed } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
@@ -51,7 +52,7 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
       const keyless = await scriptorium('archive', 'set', at('sealed'), '--archive-key', at('other-key'), ...where);
       assert.equal(keyless.code, 5);
       assert.equal(existsSync(at('sealed')), false);
-      assert.match((await scriptorium('check', ...where)).stdout, /lacks the key of the archive/);
+      assert.match((await runHere('check', ...where)).stdout, /lacks the key of the archive/);
     });
 
     await context.test('`archive set` reports a store that cannot be written', async () => {
@@ -61,17 +62,17 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
     });
 
     await context.test("the archive's settings in the log override the worker's flags", async () => {
-      await succeed('snapshot', 'take', '--compact', ...where);
+      await succeedHere('snapshot', 'take', '--compact', ...where);
       assert.match(
         await succeed('archive', 'set', at('second'), '--archive-days', '7', ...where),
         /encrypted; keeps 7/,
       );
       assert.match((await scriptorium('check', ...where)).stdout, /started with another archive/);
       assert.match(
-        await succeed('archive', 'set', '--archive-tiering', 'on', ...where),
+        await succeedHere('archive', 'set', '--archive-tiering', 'on', ...where),
         /second; encrypted; keeps 7 days; tiering/,
       );
-      assert.match(await succeed('archive', 'set', '--archive-days', '0', ...where), /second; encrypted; tiering/);
+      assert.match(await succeedHere('archive', 'set', '--archive-days', '0', ...where), /second; encrypted; tiering/);
     });
 
     await using client = await Client.connect({ workers: [cluster.workers[0]!.address] });
@@ -80,7 +81,7 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
       async () => {
         const { firstIndex } = await client.proposeSyntheticBatch([Buffer.alloc(10)]);
         await cluster.process('w1').stop();
-        const verified = await succeed('archive', 'verify', at('second'), '--archive-key', at('key'), '--json');
+        const verified = await succeedHere('archive', 'verify', at('second'), '--archive-key', at('key'), '--json');
         assert.ok(JSON.parse(verified).spans.at(-1).last.index >= firstIndex, verified);
       },
     );
@@ -105,7 +106,7 @@ test('a Redis engine is archived when the archive is set after its workers have 
     const { leader } = await roles(cluster);
     const write = () => runCommand('redis-cli', '-p', portOf(leader.redis), '-r', '20', 'incr', 'sales');
     await write();
-    await succeed('archive', 'set', path, '--cluster', cluster.clusterFile);
+    await succeedHere('archive', 'set', path, '--cluster', cluster.clusterFile);
     await takeSnapshotOf(cluster);
     await write();
     const { commitIndex } = (await cluster.workerStatus(leader.id))!;
@@ -113,7 +114,7 @@ test('a Redis engine is archived when the archive is set after its workers have 
       const { index, snapshotIndex } = archiveStats(await cluster.workerStatus(leader.id))?.progress ?? {};
       return ((index ?? 0) >= commitIndex && snapshotIndex) || undefined;
     });
-    const { spans } = JSON.parse(await succeed('archive', 'verify', path, '--json'));
+    const { spans } = JSON.parse(await succeedHere('archive', 'verify', path, '--json'));
     assert.deepEqual([spans.length, spans[0].first.index, spans[0].last.index >= commitIndex], [1, 1, true]);
   });
 });
@@ -143,7 +144,7 @@ async function archiveOf(
       await until('the archive', async () =>
         (await listingOf(archive)).segments.find(({ lastIndex }) => lastIndex >= end),
       );
-      const verified = await operate(cluster, 'archive', 'verify');
+      const verified = await succeedHere('archive', 'verify', '--cluster', cluster.clusterFile);
       assert.match(verified, /can be restored: from entry 1 /);
     },
   );

@@ -17,7 +17,7 @@ import { LazyDisk, noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
 import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { succeed } from '../cli/program.ts';
+import { runHere, succeedHere } from '../cli/in-process.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { ROOT } from '../harness/root.ts';
@@ -132,7 +132,7 @@ async function plantTen(planted: Planted): Promise<readonly string[]> {
   const relay = await planted.network();
   const certificate = ['--days', '1', '--cluster', cluster.clusterFile];
   await cluster.certify('worker', 'w8');
-  await succeed('certificate', 'worker', 'w9', ...certificate);
+  await succeedHere('certificate', 'worker', 'w9', ...certificate);
   planted.undoing(() => Promise.all(cluster.scribes.map(({ id }) => cluster.process(id).killHard())));
   await cluster.startAll();
   await cluster.leader();
@@ -212,14 +212,7 @@ describe('check', () => {
       const report = join(cluster.directory, 'report.json');
       await until('all ten to be found', async () => {
         rmSync(report, { force: true });
-        const { code, stdout } = await scriptorium(
-          'check',
-          '--json',
-          '--out',
-          report,
-          '--cluster',
-          cluster.clusterFile,
-        );
+        const { code, stdout } = await runHere('check', '--json', '--out', report, '--cluster', cluster.clusterFile);
         assert.equal(code, 5);
         const found = (JSON.parse(stdout) as Verdict).alarms.map(({ code: name, subject }) => `${name} ${subject}`);
         return wanted.every((one) => found.includes(one)) ? true : undefined;

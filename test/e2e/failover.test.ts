@@ -141,8 +141,8 @@ const freezeLeader: Fault = async (cluster, _, load) => {
   await leaseHolder(cluster);
 };
 
-describe('three scribes, three workers, eight clients, leases', () => {
-  const onCluster = sharedCluster(LEASES);
+describe('three scribes, eight clients, leases', () => {
+  const onCluster = sharedCluster({ ...LEASES, workers: budget(2, 3) });
 
   test('survive a frozen leader, twice, without a stale read (R22, P18)', (context) =>
     survive(context, freezeLeader, 2, onCluster));

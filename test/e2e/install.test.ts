@@ -72,9 +72,15 @@ test("the manual's commands make a project from the tarball, test it, and measur
   renameSync(join(project, 'machine.test.ts'), tests);
   rmSync(join(project, 'dist'), { recursive: true });
   assert.match(runIn(project, blockOn('guides/testing', 'fast-check')), /pass [1-9]/);
-  assert.match(runIn(project, blockOn('guides/testing', '--experimental-test-coverage')), /machine\.ts +\|/);
-  writeFileSync(tests, readFileSync(tests, 'utf8').replace('node:test', 'vitest'));
-  assert.match(runIn(project, blockOn('guides/testing', 'vitest run')), /Coverage report from v8/);
+  const runners = [
+    ['node:test', blockOn('guides/testing', '--experimental-test-coverage'), /machine\.ts +\|/],
+    ['vitest', blockOn('guides/testing', 'vitest run'), /Coverage report from v8/],
+  ] as const;
+  // Outside a soak, apps/testing/runners.test.ts covers vitest, without installing it once more.
+  for (const [runner, block, report] of runners.slice(0, budget(1, 2))) {
+    writeFileSync(tests, readFileSync(tests, 'utf8').replace('node:test', runner));
+    assert.match(runIn(project, block), report);
+  }
 });
 
 test('three copies of the counter example lose no write through kills, a lost disk and a rolling restart', async (context) => {

@@ -18,9 +18,11 @@ import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import type { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { succeedHere } from '../cli/in-process.ts';
 import { operate } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { formatCluster } from '../harness/formatted.ts';
+import { budget } from '../harness/tier.ts';
 import { verifyLogs } from './operations.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
@@ -36,6 +38,11 @@ interface Listed {
 
 async function members(cluster: Cluster, ...args: readonly string[]): Promise<Listed> {
   return JSON.parse(await operate(cluster, 'members', ...args, '--json')) as Listed;
+}
+
+/** Like `members`, but without a new process. */
+async function membersHere({ clusterFile }: Cluster, ...args: readonly string[]): Promise<Listed> {
+  return JSON.parse(await succeedHere('members', ...args, '--json', '--cluster', clusterFile)) as Listed;
 }
 
 /** Returns a line such as `a voter ok` for each member. */
@@ -84,7 +91,7 @@ describe('the members of a running cluster', () => {
         const changed = await members(cluster, 'replace', '--id', 'c');
         assert.deepEqual(described(changed), ['a voter ok', 'b voter ok', 'c voter ok']);
         assert.equal(changed.changing, false);
-        const repeated = await members(cluster, 'replace', '--id', 'c');
+        const repeated = await membersHere(cluster, 'replace', '--id', 'c');
         assert.deepEqual(described(repeated), described(changed), 'the command can be repeated');
         await load.moreWrites(WRITES_BETWEEN);
         // From here on, every write needs the new scribe.
@@ -108,10 +115,10 @@ describe('the members of a running cluster', () => {
         );
         await load.moreWrites(WRITES_BETWEEN);
         assert.deepEqual(await leaderOf(cluster), { id, term });
-        assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
+        assert.deepEqual(described(await membersHere(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
         // The command can be repeated, although no scribe is called c any more.
-        await members(cluster, 'replace', '--id', 'c', '--non-voter', address);
-        await members(cluster, 'replace', '--id', 'c');
+        await membersHere(cluster, 'replace', '--id', 'c', '--non-voter', address);
+        await membersHere(cluster, 'replace', '--id', 'c');
         // Restarted workers know only the cluster file, and reach the old scribe first. Its configuration is outdated.
         const ids = cluster.workers.map((worker) => worker.id);
         await Promise.all([...ids, 'a', 'b', 'd'].map((one) => cluster.process(one).killHard()));
@@ -203,7 +210,7 @@ async function move(cluster: Cluster, ...ids: readonly string[]): Promise<void> 
 }
 
 describe('scribes that have moved', () => {
-  const onCluster = sharedCluster({ workers: 2 });
+  const onCluster = sharedCluster({ workers: budget(1, 2) });
 
   test('N18: are found without a command when one moves, two of three move, or two swap addresses', () =>
     onCluster(async (cluster) => {

@@ -8,6 +8,7 @@ import { describe, test } from 'node:test';
 import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { succeedHere } from '../cli/in-process.ts';
 import { operate } from '../cli/program.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { verifyLogs } from './operations.ts';
@@ -22,7 +23,8 @@ const get = async (client: Client, key: string) => await client.read(encodeQuery
 const set = async (client: Client, key: string, deadlineMillis = 10_000) =>
   await client.propose(encodeCommand(words('SET', key, 'there')), { deadlineMillis });
 
-const members = (cluster: Cluster, ...args: readonly string[]) => operate(cluster, 'members', ...args);
+const members = ({ clusterFile }: Cluster, ...args: readonly string[]) =>
+  succeedHere('members', ...args, '--cluster', clusterFile);
 
 describe('quorums that are not majorities', () => {
   test('P27 P30: with a commit quorum of 1, one scribe commits alone, but an election needs all three', () =>
@@ -56,7 +58,7 @@ describe('quorums that are not majorities', () => {
       });
       await context.test('overlapping quorums are accepted', async () => {
         assert.match(
-          await members(cluster, 'quorums', ...ONE_OF_THREE),
+          await operate(cluster, 'members', 'quorums', ...ONE_OF_THREE),
           /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m,
         );
       });

@@ -155,7 +155,7 @@ async function deployed(worker: WorkerNode): Promise<void> {
 }
 
 test('a migration under load runs at one entry, after a migration that throws was refused', async (context) => {
-  const cluster = await startCluster(context, { scribes: 3 });
+  const cluster = await startCluster(context, { scribes: budget(1, 3) });
   const roll = async (module: URL) => [await cluster.start(0, module), await cluster.start(1, module)];
   let workers = await roll(release());
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });

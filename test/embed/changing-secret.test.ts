@@ -23,6 +23,7 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
+import { budget } from '../harness/tier.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { read, untilSays, write } from './peers-rig.ts';
 
@@ -173,7 +174,7 @@ test('the secret is changed node by node', async (context) => {
 });
 
 test('all nodes are restarted with only a new secret just after a deploy', async (context) => {
-  const { nodes, restartAll, isSignedAnew, plant } = await clusterOf(context, 3);
+  const { nodes, restartAll, isSignedAnew, plant } = await clusterOf(context, budget(2, 3));
   const strangers = machineOf(3);
   await restartAll({ secret: OLD, machine: FIRST });
   await write(nodes[0]!.worker!, 'a');

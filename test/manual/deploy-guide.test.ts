@@ -6,6 +6,7 @@ import { linkDependencies, linkPackage, stepsIn, walkThrough } from '../cli/docu
 import { missing } from '../harness/missing.ts';
 import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
+import { budget } from '../harness/tier.ts';
 
 // Each pattern matches the commands of one part of the guide.
 const UPGRADE_FIRST = /^scriptorium upgrade-code --machine .*?^for node in .*?\n/ms;
@@ -20,10 +21,13 @@ function without(script: string, part: RegExp): string {
 /** The guide does not retry its commands, so a stall of the test's host must not cause an election. */
 const forBusyHost = (script: string): string => script.replace('startNode({', '$& electionTimeoutMillis: 1500,');
 
-for (const [way, otherWay] of [
+const WAYS = [
   ['upgrading the code first', ONLY_RESTART],
   ['only restarting the nodes', UPGRADE_FIRST],
-] as const)
+] as const;
+
+// Outside a soak, embed/node/rollout.test.ts covers a deploy by restarts.
+for (const [way, otherWay] of WAYS.slice(0, budget(1, 2)))
   test(`a deploy by ${way} prints what the guide says`, { skip: missing('curl') }, async () => {
     const tsconfig = stepsIn('docs/tutorial.md').find(({ file }) => file === 'tsconfig.json')!;
     const folder = writeTree({ 'package.json': '{ "type": "module" }', 'tsconfig.json': tsconfig.text });

@@ -3,20 +3,24 @@
  * `PAGES=guides/shards,tutorial` restricts the test to the pages whose paths begin so.
  */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { ALL_LIBRARIES, compile, movePorts, runNode } from '../cli/document-programs.ts';
+import { ALL_LIBRARIES, compile, createProject, movePorts, runNode } from '../cli/document-programs.ts';
 import { ROOT } from '../harness/root.ts';
+import { budget } from '../harness/tier.ts';
 import { MANUAL } from './pages.ts';
 import { projectOf } from './snippets.ts';
 
 const basePort = await reservePortBlock();
 
-async function check(markdown: string): Promise<void> {
+/** Runs the programs of a page in a project of its own. Compiles them first, unless the folder `compiled` has them. */
+async function check(markdown: string, compiled?: string): Promise<void> {
   const { files, programs } = projectOf(movePorts(markdown, basePort));
-  const folder = await compile(Object.fromEntries(files), { libraries: ALL_LIBRARIES });
+  const create = compiled === undefined ? compile : createProject;
+  const folder = await create(Object.fromEntries(files), { libraries: ALL_LIBRARIES });
+  if (compiled !== undefined) cpSync(compiled, join(folder, 'dist'), { recursive: true });
   for (const name of programs) {
     const printed = await runNode(folder, join('dist', name.replace(/ts$/, 'js')));
     const promised = [...files.get(name)!.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line!);
@@ -26,9 +30,26 @@ async function check(markdown: string): Promise<void> {
 }
 
 const chosen = (process.env.PAGES ?? '').split(',');
-for (const [page, markdown] of [...MANUAL, ['../README.md', readFileSync(join(ROOT, 'README.md'), 'utf8')] as const])
-  if (chosen.some((start) => page.startsWith(start)) && projectOf(markdown).files.size > 0)
-    test(`the code of ${page} compiles, and prints what the page says`, () => check(markdown));
+const pages = [...MANUAL, ['../README.md', readFileSync(join(ROOT, 'README.md'), 'utf8')] as const].filter(
+  ([page, markdown]) => chosen.some((start) => page.startsWith(start)) && projectOf(markdown).files.size > 0,
+);
+
+/**
+ * Compiles all pages in one project, because the compiler spends most of its time on the libraries' declarations.
+ * Returns undefined after an error. Each page is then compiled alone, so that only the tests of the wrong pages fail.
+ */
+function compileTogether(): Promise<string | undefined> {
+  const files = pages.flatMap(([, markdown], at) =>
+    [...projectOf(movePorts(markdown, basePort)).files].map(([name, code]) => [`page-${at}/${name}`, code] as const),
+  );
+  return compile(Object.fromEntries(files), { libraries: ALL_LIBRARIES }).catch(() => undefined);
+}
+
+// A soak compiles each page alone, which shows that no page needs the global types of another page's libraries.
+const together = budget(true, false) ? await compileTogether() : undefined;
+for (const [at, [page, markdown]] of pages.entries())
+  test(`the code of ${page} compiles, and prints what the page says`, () =>
+    check(markdown, together && join(together, 'dist', `page-${at}`)));
 
 for (const [mistake, code, message] of [
   ['a wrong type', "const count: number = 'one';", /TS2322/],

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { missing } from '../harness/missing.ts';
+import { budget } from '../harness/tier.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { outputOf, project } from './programs.ts';
 
@@ -79,7 +80,10 @@ const FILES = {
 
 const lines = (output: string): string[] => output.split('\n').filter((line) => line !== '');
 
-for (const name of ['node', 'node24', 'node26']) {
+const VERSIONS = ['node', 'node24', 'node26'];
+
+// These tests start whole nodes, so only a soak runs them on the version between the oldest and the newest.
+for (const name of budget(['node', 'node26'], VERSIONS)) {
   const node = name === 'node' ? process.execPath : name;
   const options = { skip: missing(name) };
 
@@ -98,14 +102,19 @@ for (const name of ['node', 'node24', 'node26']) {
     assert.deepEqual(lines(await outputOf(...required, at('check.mjs'))), ['checked']);
   });
 
-  test(`${name} accepts in a thread every flag that our threads inherit`, options, async () => {
-    assert.equal(await outputOf(node, join(project(FILES), 'refused.mjs')), '');
-  });
-
   test(`${name} runs a node under the flags that harden a process`, options, async () => {
     const hardening = '--frozen-intrinsics --disable-proto=throw --disallow-code-generation-from-strings --jitless';
     const output = await outputOf('env', `NODE_OPTIONS=${hardening}`, node, join(project(FILES), 'app.mjs'), 'issue');
     assert.match(output, /^0\.\d+ true$/);
+  });
+}
+
+for (const name of VERSIONS) {
+  const node = name === 'node' ? process.execPath : name;
+  const options = { skip: missing(name) };
+
+  test(`${name} accepts in a thread every flag that our threads inherit`, options, async () => {
+    assert.equal(await outputOf(node, join(project(FILES), 'refused.mjs')), '');
   });
 
   test(`${name} names the flag under which no node can run`, options, async () => {

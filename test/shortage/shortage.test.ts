@@ -54,7 +54,8 @@ for (const [act, [sentence, kinds]] of Object.entries(CASES))
       assert.equal(code, 0, `${stdout.trim().split('\n').at(-1)}\n${stderr}`);
     });
 
-for (const act of ['writes', 'rebuild', 'firstStart'] as const)
+// The tests above inject a shortage of descriptors into each act, so one real shortage suffices outside a soak.
+for (const act of budget<readonly (keyof typeof ACTS)[]>(['rebuild'], ['writes', 'rebuild', 'firstStart']))
   test(`S28: ${CASES[act][0]} while its application holds all descriptors for a time`, async () => {
     const program = [process.execPath, join(import.meta.dirname, 'burst.js'), act];
     await outputOf('sh', '-c', 'ulimit -n 512 && exec "$0" "$@"', ...program);

@@ -37,15 +37,10 @@ const METRONOME = readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.
 const NAMED = METRONOME.replace('export default', 'export const metronome =');
 const IMPORTED_BY_NAME = "import { metronome as machine } from './named.ts';";
 
-/** Writes the project, and returns its directory. */
-function project(files: Record<string, string>): string {
-  const cwd = writeTree({
-    'package.json': '{ "type": "module" }',
-    'metronome.ts': METRONOME,
-    'named.ts': NAMED,
-    ...files,
-  });
-  for (const folder of ['node_modules', 'temporary']) mkdirSync(join(cwd, folder));
+/** Returns a new directory in which the package is installed. */
+function install(): string {
+  const cwd = writeTree({});
+  mkdirSync(join(cwd, 'node_modules'));
   // A copy, as if it were installed: vitest would compile a linked package as a part of the project.
   const installed = join(cwd, 'node_modules/scriptorium');
   const isRun = (path: string): boolean => !/\.(map|d\.ts)$/.test(path);
@@ -53,6 +48,16 @@ function project(files: Record<string, string>): string {
     cpSync(join(ROOT, name), join(installed, name), { recursive: true, filter: isRun });
   for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(installed, name));
   for (const name of ['zod', 'vitest']) symlinkSync(join(ROOT, 'node_modules', name), join(cwd, 'node_modules', name));
+  return cwd;
+}
+
+const SHARED = install();
+
+/** Replaces the project in `cwd`, but keeps its installed packages. Returns that directory. */
+function project(files: Record<string, string>, cwd = SHARED): string {
+  for (const name of readdirSync(cwd)) if (name !== 'node_modules') rmSync(join(cwd, name), { recursive: true });
+  writeTree({ 'package.json': '{ "type": "module" }', 'metronome.ts': METRONOME, 'named.ts': NAMED, ...files }, cwd);
+  mkdirSync(join(cwd, 'temporary'));
   return cwd;
 }
 
@@ -171,7 +176,7 @@ test('without the addon and on another platform, only testCluster fails, and it 
     const url = new URL('./metronome.ts', import.meta.url);
     test('check', { timeout: 60_000 }, () => checkMachine(url, { runs: 1 }));
     test('cluster', () => assert.rejects(testCluster(url), { code: 'NOT_BUILT', message: /mac.md.*testMachine/ }));`;
-  const cwd = project({ 'counter.js': COUNTER, 'a.test.js': text, 'mac.cjs': mac });
+  const cwd = project({ 'counter.js': COUNTER, 'a.test.js': text, 'mac.cjs': mac }, install());
   rmSync(join(cwd, 'node_modules/scriptorium/build'));
   // On a real Mac, npm installs the binary of esbuild for that system.
   const binary = `ESBUILD_BINARY_PATH=${join(ROOT, `node_modules/@esbuild/linux-${process.arch}/bin/esbuild`)}`;

@@ -10,7 +10,7 @@ import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { openStore } from '../../../src/ops/archive/store/open.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { succeed } from '../../cli/program.ts';
+import { succeedHere } from '../../cli/in-process.ts';
 import { BUCKET, noS3Server, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
 import type shelf from './shelf-machine.ts';
 import { hashOf, textOf } from './shelf-machine.ts';
@@ -66,7 +66,7 @@ async function writeHistory(cluster: Cluster) {
     return (await leader())!.commitIndex;
   };
   const takeSnapshot = async () => {
-    const stdout = await succeed('snapshot', 'take', '--json', '--cluster', cluster.clusterFile);
+    const stdout = await succeedHere('snapshot', 'take', '--json', '--cluster', cluster.clusterFile);
     const taken = JSON.parse(stdout) as { index: number; bytes: number; writtenBytes: number };
     await archived('snapshotIndex', taken.index);
     return taken;
@@ -78,7 +78,7 @@ async function writeHistory(cluster: Cluster) {
   await write(2);
   const second = await takeSnapshot();
   await archived('index', await write(3));
-  const status = await succeed('status', '--cluster', cluster.clusterFile);
+  const status = await succeedHere('status', '--cluster', cluster.clusterFile);
   return { first, between, second, status, clusterId: (await leader())!.clusterId };
 }
 

@@ -6,10 +6,11 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { test } from 'node:test';
-import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { PROGRAM, ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { succeedHere } from '../../cli/in-process.ts';
 import { ROOT } from '../../harness/root.ts';
 import { budget } from '../../harness/tier.ts';
 import { fileOn } from '../../manual/snippets.ts';
@@ -63,20 +64,26 @@ class Guide {
 
   /** Runs commands on the operator's machine, one after the other. Returns what the last one printed. */
   async operate(...commands: readonly string[]): Promise<string> {
-    let finished: Finished | null = null;
+    let printed = '';
     for (const command of commands) {
       const [program, ...words] = this.#words(OPERATOR, command);
       if (program === 'scp') {
         this.#copy(command);
         continue;
       }
+      // Making a certificate needs no network, so it needs no process on the operator's host.
+      if (words[0] === 'certificate') {
+        printed = await succeedHere(...words);
+        continue;
+      }
       const [ip = '', ...within] = this.#network.on(OPERATOR);
-      finished = await runCommand(ip, ...within, process.execPath, PROGRAM, ...words);
+      const finished = await runCommand(ip, ...within, process.execPath, PROGRAM, ...words);
       // `status` also ends with 5 while a server is down, and has printed what it knows.
       const hasWorked = finished.code === 0 || (words[0] === 'status' && finished.code === 5);
       if (!hasWorked) throw new Error(`${command}: ${finished.code}\n${finished.stdout}${finished.stderr}`);
+      printed = finished.stdout;
     }
-    return finished?.stdout ?? '';
+    return printed;
   }
 
   /** Runs a command that starts a server on this host. */

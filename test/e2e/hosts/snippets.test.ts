@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import { compile } from '../../cli/document-programs.ts';
+import { writeTree } from '../../harness/temporary.ts';
 import { fileOn } from '../../manual/snippets.ts';
 import { isolate } from '../fleet/shell.ts';
 import { type HostNumber, NEEDS_NAMESPACES, Network } from './network.ts';
@@ -33,15 +34,18 @@ async function assertForms(
   programOf: (host: HostNumber) => string,
   files: Record<string, string>,
 ): Promise<void> {
+  const programs = HOSTS.map((host) => [`main-${host}.ts`, programOf(host).replaceAll("'/", "'./") + REPORT] as const);
+  const compiled = await compile({ ...files, ...Object.fromEntries(programs) });
   const network = new Network('IPv4');
   for (const host of HOSTS) network.add(host);
   const names = HOSTS.map((host) => `10.0.0.${host} ${nameOf(host)}.shop\n`).join('');
   const starting = HOSTS.map(async (host) => {
     appendFileSync(`/etc/netns/vm${host}/hosts`, names);
-    const folder = await compile({ ...files, 'main.ts': programOf(host).replaceAll("'/", "'./") + REPORT });
+    const folder = writeTree(files, join(compiled, nameOf(host)));
+    const program = join(compiled, `dist/main-${host}.js`);
     const named = ['unshare', '--uts', 'sh', '-c', 'hostname "$0" && exec "$@"', nameOf(host)];
     const within = [...network.on(host), ...named, 'env', '-C', folder, `SECRET=${SECRET}`];
-    return await ServerProcess.start([], { name: nameOf(host), program: join(folder, 'dist/main.js'), within });
+    return await ServerProcess.start([], { name: nameOf(host), program, within });
   });
   try {
     for (const { output } of await Promise.all(starting)) assert.ok(output.includes(`members: ${members}\n`), output);

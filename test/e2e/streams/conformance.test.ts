@@ -40,7 +40,7 @@ async function runSuite(address: string, parity: number): Promise<{ passed: numb
 }
 
 test('the HTTP port passes the conformance suite of Durable Streams', () =>
-  withCluster({ scribes: 3, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
+  withCluster({ scribes: budget(1, 3), workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
     const leader = await cluster.leader();
     const workers = cluster.workers.filter(({ id }) => budget(id !== leader.id, true));
     const results = await Promise.all(workers.map(({ http }, position) => runSuite(http, position)));

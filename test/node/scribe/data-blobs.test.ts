@@ -327,8 +327,8 @@ describe('data blobs on scribes', { concurrency: true }, () => {
 });
 
 /** Starts scribes that hold the data blobs 1 (LARGE) and 2 (SMALL), and a client that has a link to each scribe. */
-async function startReader(context: TestContext) {
-  const scribes = await startScribes(context);
+async function startReader(context: TestContext, count = 3) {
+  const scribes = await startScribes(context, count);
   const { all, on, shows } = scribes;
   const store = on(all);
   await store.write(1, [LARGE]);
@@ -475,7 +475,7 @@ describe('read tokens', { concurrency: true }, () => {
   });
 
   test('a reply leaks no bytes of an earlier reply, and its checksums detect any change', async (context) => {
-    const { readTokenFor, read, contacts, on } = await startReader(context);
+    const { readTokenFor, read, contacts, on } = await startReader(context, 1);
     const ranges = [ALL_OF_SMALL];
     await read(await readTokenFor([{ ...ALL_OF_SMALL, dataBlob: 1 }], on([0])));
     const { address, mac } = READ_TOKEN.decode(await readTokenFor(ranges, on([0]))).scribes[0]!;
@@ -506,7 +506,7 @@ describe('read tokens', { concurrency: true }, () => {
   });
 
   test('a read that misses its deadline closes its link, so that a late answer uses no bandwidth', async (context) => {
-    const { readTokenFor, on, read, client } = await startReader(context);
+    const { readTokenFor, on, read, client } = await startReader(context, 1);
     const { ranges, scribes } = READ_TOKEN.decode(await readTokenFor([ALL_OF_SMALL], on([0])));
     const toScribe = connect(Number(scribes[0]!.address.split(':')[1]), '127.0.0.1').on('error', () => {});
     const proxy = createServer().listen(0, '127.0.0.1');

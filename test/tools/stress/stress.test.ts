@@ -24,7 +24,7 @@ import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
 /** A short run ends when each of its faults has been injected once. */
 const SHORT_RUN = ['--seed', '7'];
-const LOW_RATE = 200;
+const LOW_RATE = budget(100, 200);
 const LIGHT_LOAD = ['--rate', String(LOW_RATE)];
 const LONG_IN_SOAK = budget(SHORT_RUN, ['--seconds', String(SOAK_MINUTES * 60)]);
 
@@ -83,10 +83,10 @@ test('streams and consumer groups stay valid and restorable under kills and arch
 });
 
 const ALL_WORKLOADS = ['records,store', 'streams,groups,typed'];
-/** Outside a soak, the run above covers streams, and the run with TLS covers the other faults of disks. */
+/** Outside a soak, the run above covers streams and groups, and the run with TLS covers other faults of disks. */
 const PLAIN_FAULTS = budget(['power-loss'], faultsFor(false));
 
-for (const workloads of budget(['groups,typed'], ALL_WORKLOADS))
+for (const workloads of budget(['typed'], ALL_WORKLOADS))
   test(`a run of ${workloads} is valid under ${PLAIN_FAULTS.join(', ')}`, {
     skip: noLazyDisk() ?? false,
   }, async (context) => {
@@ -100,7 +100,8 @@ for (const workloads of budget(['groups,typed'], ALL_WORKLOADS))
 
 for (const workloads of budget(['records,store'], ALL_WORKLOADS))
   test(`a run of ${workloads} is valid on embedded nodes`, { skip: noLazyDisk() ?? false }, async () => {
-    const faults = budget(['blocked-loop', 'replace-host'], faultsFor(true));
+    // Outside a soak, e2e/hosts/rollout.test.ts covers the replacement of hosts.
+    const faults = budget(['blocked-loop'], faultsFor(true));
     const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', temporaryDirectory()];
     const stdout = await succeed('stress', '--embedded', ...LONG_IN_SOAK, ...budget(LIGHT_LOAD, []), ...args);
     assert.match(stdout, /^calls answered through the applications +[1-9]/m);
@@ -119,8 +120,9 @@ test('a load for which the disk has no room is refused', async () => {
   assert.match(stderr, /NO_SPACE: --dir .* free, and the load needs .* nothing was written/);
 });
 
+/** Outside a soak, the frozen disk also stands for the slow one. */
 const FAULTS_WITH_TLS: readonly FaultName[] = budget(
-  ['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'],
+  ['lying-disk', 'bit-flip', 'frozen-disk', 'full-disk'],
   faultsFor(false),
 );
 

@@ -3,18 +3,22 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { planRollback, rollBack, type WorkerNode } from '../../../../src/index.ts';
 import { type MachineType, machineClient } from '../../../../src/machine.ts';
 import { exportSnapshot } from '../../../../src/ops/operator/archive/export.ts';
 import { scriptorium } from '../../../../src/tools/cluster/command.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
-import { succeed } from '../../../cli/program.ts';
+import { runHere, succeedHere } from '../../../cli/in-process.ts';
 import { temporaryDirectory, writeTree } from '../../../harness/temporary.ts';
+import { budget } from '../../../harness/tier.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 import type shop from './shop.ts';
 
 const SHOP = new URL('./shop.js', import.meta.url);
+/** Outside of a soak, orders are paced, so that they leave the processors to the deploy. */
+const ORDER_PAUSE_MILLIS = budget(25, 0);
 const clientOf = (worker: WorkerNode) => machineClient<typeof shop>(worker);
 const buy = (worker: WorkerNode) => clientOf(worker).commands.buy(undefined, LONG);
 const view = (worker: WorkerNode) => clientOf(worker).queries.view(undefined, LONG);
@@ -48,6 +52,7 @@ test('a rolling restart with another price', async (context) => {
       const next = await buy(prices.length % 2 === 0 ? first : second);
       prices.push(next - total);
       total = next;
+      if (ORDER_PAUSE_MILLIS > 0) await pause(ORDER_PAUSE_MILLIS);
     }
     assert.match(prices.join(''), /^5*7777$/);
     for (const worker of [first, second]) assert.deepEqual(await view(worker), { totalCents: total, priceCents: 7 });
@@ -94,7 +99,7 @@ test('the command line', async (context) => {
   const home = writeTree({ 'cluster.json': JSON.stringify(cluster.file), 'seven.json': '{ "priceCents": 7 }' });
   const place = ['--cluster', join(home, 'cluster.json')];
   const machine = ['--machine', fileURLToPath(SHOP), ...place];
-  const upgradeCode = (...flags: string[]) => scriptorium('upgrade-code', ...machine, ...flags);
+  const upgradeCode = ['upgrade-code', ...machine];
 
   await context.test('`replay` finds the first answer that other settings change', async () => {
     const baseline = ['--baseline', fileURLToPath(SHOP), '--baseline-settings', '{"priceCents":5}'];
@@ -111,20 +116,20 @@ test('the command line', async (context) => {
 
   await context.test('`upgrade-code` refuses settings that the schema refuses', async () => {
     assert.match(
-      (await upgradeCode('--machine-settings', '{"priceCents":"7"}')).stderr,
+      (await scriptorium(...upgradeCode, '--machine-settings', '{"priceCents":"7"}')).stderr,
       /refuses its settings: priceCents/,
     );
     assert.equal((await view(worker)).priceCents, 5);
   });
 
   await context.test('`upgrade-code --dry-run` refuses settings under which a recent call throws', async () => {
-    const { code, stdout } = await upgradeCode('--dry-run', '--machine-settings', '{"priceCents":0}');
+    const { code, stdout } = await runHere(...upgradeCode, '--dry-run', '--machine-settings', '{"priceCents":0}');
     assert.equal(code, 5);
     assert.match(stdout, /refused: .*share: .*Division by zero/);
   });
 
   await context.test('`upgrade-code` changes the settings without a restart', async () => {
-    await succeed('upgrade-code', ...machine, '--machine-settings', join(home, 'seven.json'));
+    await succeedHere(...upgradeCode, '--machine-settings', join(home, 'seven.json'));
     assert.equal(await buy(worker), 12);
   });
 
@@ -145,7 +150,7 @@ test('the command line', async (context) => {
   });
 
   await context.test('`upgrade-code` without settings keeps those that are in force', async () => {
-    await succeed('upgrade-code', ...machine);
+    await succeedHere(...upgradeCode);
     assert.equal(await buy(worker), 26);
   });
 });

@@ -17,6 +17,7 @@ import { until } from '../../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../../harness/cluster.ts';
 import { missing } from '../../../harness/missing.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
+import { budget } from '../../../harness/tier.ts';
 import { NEEDS_REDIS, REDIS_SERVER, SOURCES, withEngine } from '../servers.ts';
 
 const WRITES = 5;
@@ -37,7 +38,7 @@ type Position = 'first' | 'last' | 'alone';
  */
 const FAULTS: readonly (readonly [NodeJS.Signals, Partial<Record<Position, readonly string[]>>])[] = [
   ['SIGTERM', { first: [] }],
-  ['SIGKILL', { first: [], last: [], alone: ['redis-py', 'redis-rb'] }],
+  ['SIGKILL', { first: [], ...budget<{ last?: string[] }>({}, { last: [] }), alone: ['redis-py', 'redis-rb'] }],
   ['SIGSTOP', { first: ['node-redis'], last: [] }],
 ];
 
@@ -89,6 +90,7 @@ async function passOverUseless(context: TestContext, { clusterId }: Cluster): Pr
 }
 
 async function followLeader(context: TestContext, cluster: Cluster, [signal, stuck]: (typeof FAULTS)[number]) {
+  for (const { id } of cluster.workers) if (!cluster.isRunning(id)) await cluster.startWorker(id);
   for (const port of SENTINELS) await says(port, 'sentinels=3', 'info', 'sentinel');
   const { id } = await cluster.leader();
   const own = sentinelOf(id);
@@ -102,7 +104,6 @@ async function followLeader(context: TestContext, cluster: Cluster, [signal, stu
   if (signal !== 'SIGSTOP') await cluster.process(id).exited;
   await moreWrites(clients);
   await cluster.process(id).killHard();
-  await cluster.startWorker(id);
 }
 
 const OPTIONS = withEngine({
