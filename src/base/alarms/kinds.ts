@@ -165,7 +165,7 @@ export const NOT_A_MEMBER: AlarmKind = {
   code: 'not-a-member',
   severity: 'warning',
   costs: 'this node keeps no copy of the log, and has no vote',
-  remedy: 'do what the message says; the node keeps asking the leader by itself',
+  remedy: 'wait, unless the message asks for a step; the node keeps asking the leader by itself',
 };
 
 export const OPEN_CHANGE: AlarmKind = {

@@ -63,7 +63,7 @@ export const DERIVED_ALARMS = {
   'idle-scribe': {
     severity: 'bad',
     costs: 'the scribe counts for no quorum',
-    remedy: 'see the log output of the scribe, and docs/operating/server-failure.md',
+    remedy: 'wait if the scribe is joining; otherwise see its log output, and docs/operating/server-failure.md',
   },
   'fenced-scribe': FENCED_SCRIBE,
   'damaged-log': {

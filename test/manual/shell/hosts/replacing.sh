@@ -24,7 +24,7 @@ eventually prints 'c:7101 +ok' ask members list
 # A new disk at a new address, while the old host is dead.
 stop c
 start d block operating/replace-a-host 'ADDRESS=d'
-eventually block operating/replace-a-host 'members replace'
+block operating/replace-a-host 'members replace'
 export PEERS=a:7101,b:7101,d:7101
 eventually prints 'absent-peer: .*the voters are .*d:7101.*Remedy: if that peer was replaced' ask status
 for host in a b; do
