@@ -4,8 +4,10 @@
  */
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { describe, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
@@ -19,7 +21,7 @@ import type { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { succeedHere } from '../cli/in-process.ts';
-import { operate } from '../cli/program.ts';
+import { operate, start } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { formatCluster } from '../harness/formatted.ts';
 import { budget } from '../harness/tier.ts';
@@ -43,6 +45,19 @@ async function members(cluster: Cluster, ...args: readonly string[]): Promise<Li
 /** Like `members`, but without a new process. */
 async function membersHere({ clusterFile }: Cluster, ...args: readonly string[]): Promise<Listed> {
   return JSON.parse(await succeedHere('members', ...args, '--json', '--cluster', clusterFile)) as Listed;
+}
+
+/** Runs `members ARGS`, and starts the scribe `id` only when the command waits for it. */
+async function membersBeforeStart(cluster: Cluster, id: string, ...args: readonly string[]) {
+  const command = start('members', ...args, '--cluster', cluster.clusterFile);
+  const closed = once(command, 'close');
+  let said = '';
+  for await (const line of createInterface({ input: command.stderr! })) {
+    said += `${line}\n`;
+    if (line.includes('waiting up to 60 s')) await cluster.startScribe(id);
+  }
+  const [code] = await closed;
+  return { code, said };
 }
 
 /** Returns a line such as `a voter ok` for each member. */
@@ -97,7 +112,8 @@ describe('the members of a running cluster', () => {
         // From here on, every write needs the new scribe.
         await cluster.process('b').killHard();
         await load.moreWrites(WRITES_BETWEEN);
-        await cluster.startScribe('b');
+        const returned = await membersBeforeStart(cluster, 'b', 'replace', '--id', 'b');
+        assert.match(returned.said, /CHANGE_REFUSED: scribe b has come back .* nothing was replaced/);
       });
       context.diagnostic(counts);
     }));
@@ -107,7 +123,9 @@ describe('the members of a running cluster', () => {
       await underLoad(cluster, 'returned:', async (load) => {
         await cluster.process('c').killHard();
         const { address } = await cluster.startNonVoter('d');
-        await members(cluster, 'replace', '--id', 'c', '--non-voter', address);
+        await cluster.process('d').stop();
+        const replaced = await membersBeforeStart(cluster, 'd', 'replace', '--id', 'c', '--non-voter', address);
+        assert.equal(replaced.code, 0, replaced.said);
         const { id, term } = await leaderOf(cluster);
         await cluster.startScribe('c');
         await until('c to hear that it is out', async () =>
@@ -169,6 +187,13 @@ test('R26: unsafe changes of the members are refused', (context) =>
         exit: 2,
         code: 'BAD_OPTION',
         reason: /is a worker/,
+      });
+    });
+    await context.test('`members add` gives up on an address at which no server starts', async () => {
+      const [port] = await freePorts(1);
+      await assert.rejects(succeedHere(...add, `127.0.0.1:${port}`, '--wait-seconds', '1'), {
+        code: 'UNREACHABLE',
+        message: /check the address/,
       });
     });
     await context.test('`members remove` refuses to remove the last scribe', async () => {
@@ -266,11 +291,12 @@ describe('scribes that have moved', () => {
       const known = cluster.scribes[2]!.address;
       await cluster.process('c').stop();
       cpSync(cluster.scribes[2]!.directory, join(cluster.directory, 'copy', 'c'), { recursive: true });
-      const moved = (where: string) =>
-        scriptorium('members', 'moved', '--cluster', cluster.clusterFile, '--scribe', `c=${where}`);
+      const moved = (where: string, ...flags: readonly string[]) =>
+        scriptorium('members', 'moved', '--cluster', cluster.clusterFile, '--scribe', `c=${where}`, ...flags);
       const { address } = await moveScribe(cluster, 'c');
-      const early = await moved(address);
+      const early = await moved(address, '--wait-seconds', '1');
       assert.equal(early.code, 4, 'nobody is there yet');
+      assert.match(early.stderr, /waiting up to 1 s/);
       await cluster.startScribe('c');
       const told = await moved(address);
       assert.equal(told.code, 0, told.stderr);

@@ -5,12 +5,13 @@
  * complete, and write the new addresses of the scribes into the cluster file.
  */
 
-import { systemClock } from '../../../base/clock.ts';
+import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
 import { membersOf, quorumsOf } from '../../../core/quorum.ts';
 import type { Voters } from '../../../core/types.ts';
+import { askEach } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { IndexedConfiguration } from '../../../net/status/status.ts';
 import { whyWorseLayout } from '../../../ops/operator/control/layout.ts';
@@ -47,7 +48,8 @@ const parent = 'members';
 /** The options that say which cluster is meant, and how to authenticate to it. */
 const contactOptions = { ...clusterOptions, workers };
 const waitSeconds = integer({
-  description: 'How long to wait for the change to complete; after a timeout, the cluster still continues the change.',
+  description:
+    'How long to wait once the change is requested; after a timeout, the cluster still continues the change.',
   defaultValue: 600,
   minimum: 1,
   maximum: 600,
@@ -66,6 +68,10 @@ const changeOptions = {
  * found the scribes again.
  */
 const ELECTION_TIMEOUT_MILLIS = 30_000;
+/** How long to wait for a server that is still starting. A mistyped address fails only after this time. */
+const START_TIMEOUT_SECONDS = 60;
+const START_POLL_MILLIS = 250;
+const START_DESCRIPTION = `The command first waits up to ${START_TIMEOUT_SECONDS} s for it to start, or --wait-seconds if that is less.`;
 const NON_VOTER_DESCRIPTION = 'Address of the new node or `scribe --spare`, which was started on a blank directory';
 
 const contacts = ({ workers: named, ...settings }: Settings<typeof contactOptions>): Promise<Contacts> =>
@@ -136,17 +142,48 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
 }
 
 /**
+ * Waits for servers that the operator has only just started. Returns true if any server was silent at first. A timeout
+ * is no error here, because the caller's next request to that server reports the cause.
+ */
+async function awaitStart(addresses: readonly string[], access: Access, maxSeconds: number): Promise<boolean> {
+  const findSilent = async (): Promise<string[]> =>
+    (await askEach(addresses, access))
+      .filter(({ status, refusal }) => status === null && refusal === null)
+      .map((asked) => asked.address);
+  const silent = await findSilent();
+  if (silent.length === 0) return false;
+  const seconds = Math.min(START_TIMEOUT_SECONDS, maxSeconds);
+  note(`waiting up to ${seconds} s for an answer from ${silent.join(', ')}; no change has been requested yet`);
+  const end = systemClock.now() + seconds * 1000;
+  do await pause(START_POLL_MILLIS);
+  while (systemClock.now() < end && (await findSilent()).length > 0);
+  return true;
+}
+
+/** `beforeWait` is the configuration before the command waited for the new scribe, or null if it did not wait. */
+type ChooseChange = (
+  configuration: IndexedConfiguration,
+  access: Access,
+  beforeWait: IndexedConfiguration | null,
+) => Promise<MembershipChange | null>;
+
+/**
  * Requests the membership change that `choose` returns, waits until it is complete, and prints the members. A change
  * that makes the loss of one zone more harmful is refused unless `--allow-zone-risk` is given. `choose` returns null
- * if there is nothing to change.
+ * if there is nothing to change. `newAddress` returns the address of the scribe that joins, which may still be starting.
  */
 async function carryOut(
   settings: Settings<typeof contactOptions & typeof changeOptions>,
-  choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange | null>,
+  choose: ChooseChange,
+  newAddress?: (configuration: IndexedConfiguration) => string | undefined,
 ): Promise<number> {
   const known = await contacts(settings);
-  const leader = await findLeader(known);
-  const change = await choose(leader.status.configuration, known);
+  const first = await findLeader(known);
+  const where = newAddress?.(first.status.configuration);
+  const hasWaited = where !== undefined && (await awaitStart([where], known, settings.waitSeconds));
+  // The leader and its configuration can change during the wait.
+  const leader = hasWaited ? await findLeader(known) : first;
+  const change = await choose(leader.status.configuration, known, hasWaited ? first.status.configuration : null);
   const deadlineMillis = settings.waitSeconds * 1000;
   if (change === null) {
     await awaitShards(known, leader.status.configuration, systemClock.now() + deadlineMillis, note);
@@ -190,7 +227,8 @@ async function updateClusterFile(
 const unreachableNonVoter = (where: string, cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'UNREACHABLE',
-    `no scribe answers at ${where}: start it on a blank directory, or wait until it is up, and try again; ` +
+    `no scribe answers at ${where}: check the address, start the scribe on a blank directory, and try again; ` +
+      'if it already runs, its log output says what it waits for; ' +
       'a node starts as usual, with the new list of peers; only if your scribes are separate processes, use ' +
       `\`scriptorium scribe --dir DIRECTORY --peers PEERS --spare --advertise ${where}\``,
     { cause },
@@ -226,7 +264,7 @@ const addMember = defineCommand({
   examples: ['--cluster data/cluster.json --non-voter 127.0.0.1:7104'],
   options: {
     ...contactOptions,
-    nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}.` }),
+    nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}. ${START_DESCRIPTION}` }),
     ...quorumChoice,
     ...changeOptions,
   },
@@ -237,11 +275,12 @@ const addMember = defineCommand({
         '--non-voter is needed: the address of the new node, or of a scribe started with `scribe --spare`',
       );
     const quorums = chosenQuorums(settings);
-    return await carryOut(settings, async (configuration, access) => ({
+    const choose: ChooseChange = async (configuration, access) => ({
       kind: 'add',
       member: await joiningMember(where, access, configuration),
       ...(quorums === null ? {} : { quorums }),
-    }));
+    });
+    return await carryOut(settings, choose, () => where);
   },
 });
 
@@ -276,15 +315,20 @@ const replaceMember = defineCommand({
   options: {
     ...contactOptions,
     id: identifier({ description: 'Id of the scribe to replace.' }),
-    nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}; by default the address of the old scribe.` }),
+    nonVoter: address({
+      description: `${NON_VOTER_DESCRIPTION}; by default the address of the old scribe. ${START_DESCRIPTION}`,
+    }),
     ...changeOptions,
   },
   async run(settings) {
     const { id: scribe } = settings;
     if (scribe === undefined) throw badOption('--id is needed: the scribe to replace');
-    return await carryOut(settings, async (configuration, access) => {
-      const old = membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
-      const where = settings.nonVoter ?? old?.address;
+    const oldIn = (configuration: IndexedConfiguration) =>
+      membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
+    const newAddress = (configuration: IndexedConfiguration) => settings.nonVoter ?? oldIn(configuration)?.address;
+    const choose: ChooseChange = async (configuration, access, beforeWait) => {
+      const old = oldIn(configuration);
+      const where = newAddress(configuration);
       if (where === undefined) {
         // A repeated command finds the old id gone if the new scribe has another id.
         const members = await describeMembers(access, configuration);
@@ -296,13 +340,20 @@ const replaceMember = defineCommand({
       const joining = await joiningMember(where, access, configuration);
       if (joining.storageUuid === old?.storageUuid && where !== old.address)
         throw badOption(`scribe ${scribe} has its old disk at ${where}; to change its address, run \`members moved\``);
+      if (beforeWait !== null && joining.storageUuid === oldIn(beforeWait)?.storageUuid)
+        throw new ScriptoriumError(
+          'CHANGE_REFUSED',
+          `scribe ${scribe} has come back at ${where} with its own disk, so nothing was replaced; keep that disk, or ` +
+            'give the address of another scribe as --non-voter',
+        );
       if (joining.storageUuid === old?.storageUuid)
         note(
           `the disk at ${where} already is the member ${scribe}; to replace that disk, give the address of another ` +
             'scribe as --non-voter',
         );
       return { kind: 'replace', scribeId: scribe, member: joining };
-    });
+    };
+    return await carryOut(settings, choose, newAddress);
   },
 });
 
@@ -313,7 +364,9 @@ const moveMembers = defineCommand({
   examples: ['--cluster data/cluster.json --scribe c=10.0.0.7:7101'],
   options: {
     ...contactOptions,
-    scribe: scribeList({ description: 'Id and new address of a scribe that has moved; repeat for each.' }),
+    scribe: scribeList({
+      description: `Id and new address of a scribe that has moved; repeat for each. ${START_DESCRIPTION}`,
+    }),
     waitSeconds,
     json,
   },
@@ -321,10 +374,13 @@ const moveMembers = defineCommand({
     if (settings.scribe.length === 0)
       throw badOption('--scribe id=host:port is needed: the scribe and its new address');
     const access = await contacts(settings);
-    const moved = await Promise.all(settings.scribe.map((given) => movedScribe(parseScribe(given), access)));
+    const given = settings.scribe.map((text) => parseScribe(text));
+    const newAddresses = given.map((scribe) => scribe.address);
+    await awaitStart(newAddresses, access, settings.waitSeconds);
+    const moved = await Promise.all(given.map((scribe) => movedScribe(scribe, access)));
     // Update the cluster file before looking for a leader. An election may need the votes of the moved scribes, and
     // workers find those scribes by rereading the file.
-    const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
+    const addresses = new Set([...newAddresses, ...access.scribes]);
     if (settings.peers.length === 0) {
       const file = settings.cluster ?? DEFAULT_CLUSTER_FILE;
       await writeContacts(file, [...addresses].slice(0, MAX_SCRIBES));

@@ -55,7 +55,6 @@ export interface FleetFault {
 
 /** How long a recovery may take. It is long because servers on a rebooted host read their logs with a cold cache. */
 export const RECOVERY_MILLIS = 90_000;
-const REPLACE_ATTEMPTS = 20;
 const FREEZING: readonly Need[] = [ROOT, tool('fsfreeze'), OWN_DISK];
 const CUTTING: readonly Need[] = [ROOT, tool('nft')];
 
@@ -245,10 +244,9 @@ function wiped(scene: Scene, scribe: Server): FaultInjection {
 ${scene.fleet.commands(scribe).stop}
 find ${quote(directory)} -mindepth 1 -maxdepth 1 ! -name tls -exec rm -rf {} +`,
     undo: `${starting(scene, [scribe])}
-left=${REPLACE_ATTEMPTS}
+end=$(($(date +%s) + ${RECOVERY_MILLIS / 1000}))
 until said=$(${replace} 2>&1); do
-  case $said in *'runs on the disk that the configuration names'*) break;; esac
-  [ $((left -= 1)) -gt 0 ] || { echo "$said" >&2; exit 1; }
+  [ "$(date +%s)" -lt $end ] || { echo "$said" >&2; exit 1; }
   sleep 1
 done`,
   };

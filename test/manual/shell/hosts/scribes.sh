@@ -8,19 +8,19 @@ block operating/rolling-upgrade '--workers'
 
 start d block operating/zones '--spare '
 start e block operating/zones '--spares'
-eventually block operating/zones 'members add'
+block operating/zones 'members add'
 ask members remove --id d --allow-zone-risk
 stop d e
 
 start d block operating/membership '--spare'
 start e ask scribe --dir data --spare --advertise e:7101
-eventually block operating/membership 'members add'
-eventually ask members add --non-voter e:7101
+block operating/membership 'members add'
+ask members add --non-voter e:7101
 block operating/quorums '--commit-quorum'
 block operating/quorums '--majorities'
 ask members remove --id d
 stop d
 
 start d block reference/alarms '--spare'
-eventually prints 'd +voter' block reference/alarms 'members replace'
+prints 'd +voter' block reference/alarms 'members replace'
 block operating/membership 'members remove' 's/--id c/--id e/'
