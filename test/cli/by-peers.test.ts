@@ -8,6 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
 import { Client, startWorker } from '../../src/index.ts';
@@ -18,6 +19,7 @@ import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { startCluster } from '../harness/cluster.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { release } from '../node/worker/releases.ts';
 import { runHere, succeedHere } from './in-process.ts';
 import { succeed } from './program.ts';
 
@@ -179,4 +181,27 @@ test('scribes with certificates from `certificate` form a cluster, and a spare w
   await c!.killHard();
   await shows(/spare d replaces scribe c/);
   assert.deepEqual(await untilMembers(named, 3), ['a', 'b', 'd']);
+});
+
+test('a restored cluster archives its code without a false alarm, although the old cluster has signed that code', async (context) => {
+  const folder = temporaryDirectory();
+  const at = (name: string): string => join(folder, name);
+  const [address = ''] = await addressesFor(1);
+  writeFileSync(at('secret'), 'a secret that is only used by this test', { mode: 0o600 });
+  const named = ['--peers', address, '--secret-file', at('secret')];
+  const node = ['node', '--address', address, '--machine', fileURLToPath(release(10)), ...named, ...SMALL];
+  const old = await serve(context, ...node, '--dir', at('old'));
+  await succeedHere('snapshot', 'take', ...named);
+  await succeedHere('snapshot', 'export', ...named, '--out', at('backup'));
+  await old.killHard();
+  await succeedHere('init', '--from', at('backup'), '--dir', at('new'), '--scribe', `a=${address}`, ...SMALL);
+
+  const restored = await serve(context, ...node, '--dir', at('new/a'), '--archive', at('archive'));
+  await until(
+    'a whole archive',
+    async () =>
+      /can be restored: from.*is whole/s.test(await poll('archive', 'verify', at('archive'))) ? true : undefined,
+    LONG.deadlineMillis,
+  );
+  assert.doesNotMatch(restored.output, /no scribe has a trusted copy|damaged-archive|have dropped the entries/);
 });

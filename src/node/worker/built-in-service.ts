@@ -232,9 +232,9 @@ export interface StoredHistory {
   /** The blocks of one chunk. */
   chunk(chunk: Chunk, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
-   * Returns the bundle with this hash; null if the scribes have no copy that this worker trusts. Where TLS is required,
-   * a worker trusts only validly signed bundles. An untrusted bundle must not be archived, because a restore from the
-   * archive would make it trusted.
+   * Returns the bundle with this hash; null if this worker does not run it, and the scribes have no copy that this
+   * worker trusts. Where TLS is required, a worker trusts only validly signed bundles. An untrusted bundle must not be
+   * archived, because a restore from the archive would make it trusted.
    */
   bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
   /**

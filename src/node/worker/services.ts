@@ -434,6 +434,8 @@ export class Services {
             configuration,
             lastOutOfLineEntry: () => driver.tally.lastOutOfLineEntry,
             propose: (proposal) => driver.propose(proposal),
+            runningProgram: async (hash) =>
+              hash === host.code.hash ? await host.programOf(host.code).catch(() => null) : null,
           },
           until,
         ),

@@ -24,9 +24,10 @@ import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { encodePieces } from '../../wire/blob.ts';
 import { type DataBlobCatalog, NO_CATALOG } from '../../wire/data-blob.ts';
 import type { Chunk, Snapshot } from '../../wire/snapshot.ts';
+import type { Program } from '../machine/code.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
 import type { DataBlobHolder, StoredHistory } from './built-in-service.ts';
-import { whyDistrusted } from './code/bundles.ts';
+import { signBundle, whyDistrusted } from './code/bundles.ts';
 import type { Proposal } from './proposals/proposals.ts';
 
 /** What the user of `HistoryOnScribes` knows about the scribes. That user is a worker, or a command-line tool. */
@@ -38,6 +39,8 @@ export interface KnownScribes {
   lastOutOfLineEntry(): EntryId | null;
   /** Proposes an entry. Only a worker has this method. */
   propose?(proposal: Proposal): void;
+  /** Returns the code that the worker runs if it has this hash, and otherwise null. Only a worker has this method. */
+  runningProgram?(hash: string): Promise<Program | null>;
 }
 
 export class HistoryOnScribes implements StoredHistory {
@@ -122,7 +125,9 @@ export class HistoryOnScribes implements StoredHistory {
     const minAnswers = answersForAbsence(this.#known.configuration());
     for await (const stored of readBundles(access, members.memberAddresses, hash, MAX_BUNDLE_BYTES, signal, minAnswers))
       if (whyDistrusted(access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
-    return null;
+    // After a restore, the scribes' copy has the old cluster's signature, until the leader has stored the code again.
+    const program = await this.#known.runningProgram?.(hash);
+    return program != null && 'text' in program ? signBundle(access, program) : null;
   }
 
   async dataBlobIds(keepsNeededBlobs: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]> {

@@ -50,6 +50,12 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
   throw codeMissing(code, why);
 }
 
+/** Encodes a bundle that this worker trusts. With TLS, the result carries this worker's signature. */
+export function signBundle({ security }: Access, bundle: Bundle): StoredBundle {
+  const credentials = security?.credentials ?? null;
+  return encodeBundle(bundle, (content) => (credentials === null ? '' : signCode(credentials, content)));
+}
+
 /**
  * Stores the bundle, and resolves when a quorum of scribes has it. Rejects with TOO_LARGE, or with a scribe's error
  * such as NO_SPACE or UNREACHABLE.
@@ -59,12 +65,9 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
  */
 export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
   const { access, scribes, signal } = place;
-  const credentials = access.security?.credentials ?? null;
   // Reuse a stored copy that has a valid signature. Signing the same bundle again gives different bytes, so without
   // reuse every new leader would store one more copy.
-  const { meta, bytes } =
-    (await signedBefore(place, bundle).catch(() => null)) ??
-    encodeBundle(bundle, (content) => (credentials === null ? '' : signCode(credentials, content)));
+  const { meta, bytes } = (await signedBefore(place, bundle).catch(() => null)) ?? signBundle(access, bundle);
   if (bytes.length > MAX_BUNDLE_BYTES) {
     const message = `the bundle has ${bytes.length} bytes, but the limit is ${MAX_BUNDLE_BYTES}; import less code into the state machine`;
     throw new ScriptoriumError('TOO_LARGE', message, { outcome: 'not-executed' });

@@ -70,32 +70,41 @@ export class Attempts {
     this.#report();
   }
 
-  /** Runs `work` once, and records whether the job succeeded. Passes on the result or the error. */
-  async once<T>(job: Job, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  /**
+   * Runs `work` once, and records whether the job succeeded. Passes on the result or the error. An error for which
+   * `isHandled` is true raises no alarm, because the caller has another way to continue.
+   */
+  async once<T>(
+    job: Job,
+    signal: AbortSignal,
+    work: () => Promise<T>,
+    isHandled?: (error: unknown) => boolean,
+  ): Promise<T> {
     try {
       const result = await work();
       if (this.#errors.delete(job)) this.#report();
       return result;
     } catch (error) {
       signal.throwIfAborted();
+      if (isHandled?.(error)) throw error;
       this.#errors.set(job, shown(error));
       this.#report();
       throw error;
     }
   }
 
-  /** Repeats `work` until it succeeds, `signal` is aborted, or it fails with an error for which `isFinal` is true. */
+  /** Repeats `work` until it succeeds, `signal` is aborted, or `isHandled` is true for its error. */
   async repeat<T>(
     job: Job,
     signal: AbortSignal,
     work: () => Promise<T>,
-    isFinal: (error: unknown) => boolean = () => false,
+    isHandled: (error: unknown) => boolean = () => false,
   ): Promise<T> {
     for (let millis = RETRY_MILLIS.min; ; millis = Math.min(2 * millis, RETRY_MILLIS.max)) {
       try {
-        return await this.once(job, signal, work);
+        return await this.once(job, signal, work, isHandled);
       } catch (error) {
-        if (isFinal(error)) throw error;
+        if (isHandled(error)) throw error;
       }
       await sleep(millis, signal);
     }
