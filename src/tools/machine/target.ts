@@ -39,7 +39,16 @@ export function machineSubject(machine: UserMachine, system: Cluster, mode: stri
     return sent.catch((error) => rejected(command.name, error));
   };
   const target = { caller: () => call, acknowledged: () => void counts.answered++, counts };
-  return { mode, system, errors, target: () => target, readBack: async () => null, close: () => system.close() };
+  const refusedShare = (): number => counts.refused / Math.max(1, counts.answered);
+  return {
+    mode,
+    system,
+    errors,
+    refusedShare,
+    target: () => target,
+    readBack: async () => null,
+    close: () => system.close(),
+  };
 }
 
 async function timerFailuresOf(service: LogService): Promise<TimerFailures> {

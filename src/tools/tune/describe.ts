@@ -5,6 +5,7 @@ import { type Headline, phraseTile, type Tile } from '../../ops/web/report-page.
 import { limitTile } from '../bench/summary.ts';
 import { freshSegmentsOf } from '../load/hardware.ts';
 import { doubtsAbout, doubtsAboutRounds, doubtsAboutSamples } from '../load/noise.ts';
+import { refusalsOf } from '../machine/costs.ts';
 import { keeps, percentileName, percentileOf } from './goal.ts';
 import { chooseLoad, WORTH } from './load-choice.ts';
 import { keyOf, ownerOf, type Setting } from './settings.ts';
@@ -99,10 +100,11 @@ function verdictOf(report: TuneReport) {
 }
 
 /** Returns the reasons not to trust the chosen load. */
-function doubtsOf({ noise, rounds, isComplete, choice, goal, absences }: TuneReport): string[] {
+function doubtsOf({ noise, rounds, isComplete, choice, goal, absences, refusedShare }: TuneReport): string[] {
   return [
     ...doubtsAbout(noise),
     ...absences,
+    ...refusalsOf({ commands: [], refusedShare }),
     ...(isComplete ? [] : ['The measurement ended before everything was tried, so a longer run may choose otherwise.']),
     ...doubtsAboutRounds(rounds),
     ...doubtsAboutSamples(choice.point.latencyMicros, percentileOf(goal)),

@@ -57,6 +57,8 @@ export interface Tunable extends Subject {
   readonly defaults: Settings;
   /** What the user's state machine has thrown so far. */
   readonly errors?: MachineErrors;
+  /** Returns the share of the calls so far that the user's state machine has refused, from 0 to 1. */
+  refusedShare?(): number;
   /** Applies this setting for the next window, and resets all other options to their defaults. */
   use(setting: Setting | null): Promise<void>;
 }
@@ -152,6 +154,8 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning' | 'de
   readonly hardware: Hardware;
   /** Describes the errors that the user's state machine threw. Null if it threw none. */
   readonly thrown: string | null;
+  /** The share of the calls that the user's state machine has refused, from 0 to 1. */
+  readonly refusedShare: number;
   /** A warning for each server that failed or stopped leading during the tuning. */
   readonly absences: readonly string[];
   /** What other programs and hypervisors took from each host during the tuning. */
@@ -332,6 +336,7 @@ export class Tuning {
       limit: limits.get(chosen) ?? null,
       hardware,
       thrown,
+      refusedShare: subject.refusedShare?.() ?? 0,
       absences: absencesIn(hardware, used),
       settings,
       abRun,

@@ -254,6 +254,11 @@ test('a command that throws makes the verdict red', async () => {
   assert.match(describeTuning(await tuneMadeUp([], {}, { errors })), /✗ Machine errors.*TypeError/s);
 });
 
+test('a load that the state machine mostly refuses puts the figures in doubt', async () => {
+  const report = await tuneMadeUp([], {}, { refusedShare: () => 0.9 });
+  assert.match(describeTuning(report), /Most calls were refused.*--calls.*! Figures in doubt/s);
+});
+
 test('no load is called the best if all miss the target', () => {
   const report = reportFor('p99<1us');
   assert.match(describeTuning(report), /✗ Target missed.*\nNearest load/);

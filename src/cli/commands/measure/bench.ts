@@ -440,8 +440,7 @@ async function measureMachine(
       context.note(`bench: the timers that threw could not be counted: ${message}`);
       run.isComplete = false;
     });
-    const { refused, answered } = subject.target().counts;
-    return { ...run, machine: { commands, errors, refusedShare: refused / Math.max(1, answered) } };
+    return { ...run, machine: { commands, errors, refusedShare: subject.refusedShare() } };
   } finally {
     await subject.close();
   }
