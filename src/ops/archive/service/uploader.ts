@@ -15,6 +15,7 @@
  * snapshot that the archive needs in order to resume after a gap.
  */
 
+import { shown } from '../../../base/alarms/alarms.ts';
 import { NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -201,6 +202,9 @@ export class Uploader {
         await this.#uploadLog(run, after);
       } catch (error) {
         if (isGone(error)) this.#lostAfter = this.#index ?? 0;
+        // It is normal for an empty archive to begin at a snapshot.
+        if (isGone(error) && this.#lostAfter > 0)
+          this.#worker.logger.warn({ error: shown(error) }, 'the archive must resume at a snapshot');
       }
       if (hasLost) {
         this.#index = 0;
