@@ -1,9 +1,8 @@
 // A read-only view of a journal as it was at one moment. Another process may be writing to the journal. The view takes
 // no lock, changes nothing and holds no file open, so the writer never waits for it. Thread-safe.
 //
-// The writer may reuse an old segment file at any time. To do so, it renames the file, then writes a header with a new
-// nonce (a random number), and only then writes new blocks. So after each read the view reads the segment's header
-// again, and trusts the data only if the nonce is unchanged.
+// The writer may reuse an old segment file at any time. So after each read, the view checks that the segment is still
+// the one that it has recovered (recovery/live_recovery.h).
 #ifndef SCRIPTORIUM_JOURNAL_VIEW_H_
 #define SCRIPTORIUM_JOURNAL_VIEW_H_
 
@@ -27,10 +26,6 @@ class JournalView {
   JournalView(FileSystem& files, std::string directory, Identity identity)
       : files_(files), directory_(std::move(directory)), identity_(std::move(identity)) {}
 
-  Status Load();
-  Status LoadOnce();
-  Result<std::vector<uint64_t>> ListSegments() const;
-  Status CheckKept(uint32_t segment) const;
   Status ReadPieces(std::span<const ReadPlan::Piece> pieces, const ReadSpan& span, uint8_t* to) const;
   std::string PathOf(uint32_t segment) const { return JoinPath(directory_, SegmentName(segment)); }
 

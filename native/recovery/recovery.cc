@@ -42,7 +42,12 @@ class Recovery {
     if (Status status = FindStart(); !status.ok()) return status;
     if (Status status = Walk(); !status.ok()) return status;
     if (!options_.end_at) {
-      if (Status status = CheckTail(); !status.ok() && !HasGrown()) return status;
+      const Status tail = CheckTail();
+      if ((!tail.ok() || result_.report.torn) && HasGrown()) {
+        ForgetTail();
+      } else if (!tail.ok()) {
+        return tail;
+      }
       if (Status status = CheckAgainstSuperblock(); !status.ok()) return status;
     }
     if (Status status = CheckComplete(); !status.ok()) return status;
@@ -66,6 +71,7 @@ class Recovery {
   Status CheckComplete();
   Status CheckTail();
   bool HasGrown();
+  void ForgetTail();
   bool HasArrived(size_t at, uint32_t offset);
   Status CheckAgainstSuperblock() const;
   Status CheckSegment(size_t at, uint32_t from, bool* untouched);
@@ -295,6 +301,7 @@ void Recovery::MarkDamaged(size_t at, const VerifiedBlock& verified) {
   ++result_.report.damaged_blocks;
   if (verified.rebuilt) ++result_.report.rebuilt_blocks;
   const auto number = static_cast<uint32_t>(segments_[at].header.number);
+  if (!result_.first_damaged_segment) result_.first_damaged_segment = number;
   for (const uint32_t offset : verified.damaged) {
     const Result<BatchHeader> parsed = ParseBatchHeader(std::span(verified.bytes).subspan(offset));
     SCRIPTORIUM_ASSERT(parsed.ok(), "checksum reconstruction has verified the header of each damaged batch");
@@ -390,13 +397,20 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
 // Returns true if another process has extended the journal since Walk() read it. The expected block may be in the
 // current segment or at the start of a later segment.
 //
-// CheckTail() can mistake such new data for corruption, so its error is ignored if the journal has grown. HasGrown()
-// must run after CheckTail(), in order to notice a block that was written while CheckTail() ran.
+// CheckTail() can mistake such new data for corruption or a torn write, so its result is ignored if the journal has
+// grown. HasGrown() must run after CheckTail(), in order to notice a block that was written while CheckTail() ran.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
   }
   return false;
+}
+
+// Removes from the report what CheckTail() has counted as torn, because that data turned out to be new blocks.
+void Recovery::ForgetTail() {
+  result_.report.torn = false;
+  result_.report.torn_bytes = 0;
+  result_.report.dropped_blocks = 0;
 }
 
 // Returns CORRUPT if the journal ends before the block that the superblock records as durable.

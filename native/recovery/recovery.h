@@ -4,7 +4,7 @@
 //
 // The other files of this folder list the segment files (segment_set.h), read their blocks (segment_scanner.h), and
 // apply their records (segment_walk.h, footer_walk.h). Before recovery begins, late_writes.h waits for any writes that
-// a killed process has left in flight.
+// a killed process has left in flight. live_recovery.h recovers a journal while another process writes to it.
 //
 // Normal case. Recovery reads all blocks in order. It checks that each block has valid checksums, is in the right place
 // and follows the previous block. Each record must pass the same checks as when it was appended (index/log_index.h).
@@ -81,8 +81,8 @@ struct RecoveryOptions {
   uint32_t alignment = 4096;  // The alignment in bytes that the disk needs for direct I/O.
   bool make_durable = true;   // Sync the files at the end.
   bool use_footers = true;    // Read only the footer of a full segment. If false, every block is read and checked.
-  // Set this if another process may be writing to the journal. A block may then look invalid only because its write is
-  // under way. So before recovery reports damage, it checks whether the block has been completed in the meantime.
+  // RecoverLive() sets this, because another process may be writing. A block may then look invalid only because its
+  // write is under way. So before recovery reports damage, it checks whether the block has been completed meanwhile.
   bool beside_writer = false;
   // If set, recovery ignores all data after this position. This shows what would remain if that data were removed
   // (offline_repair.h).
@@ -104,6 +104,7 @@ struct Recovered {
   std::vector<Trailer> missing_trailers;        // Trailers missing from full segments. The journal writes them later.
   std::vector<uint64_t> dead;                   // Numbers of leftover segment files that precede the recovered log.
   std::vector<uint64_t> free_segments;          // Numbers of free segments, which can become new segments.
+  std::optional<uint64_t> first_damaged_segment;  // The oldest segment with a block that counts in `damaged_blocks`.
   uint32_t previous_crc = 0;  // Header checksum of the last valid block, which the next block must repeat.
   uint64_t next_ordinal = 1;  // Write sequence number of the next record.
 };

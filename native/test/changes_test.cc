@@ -1,8 +1,9 @@
 // Tests the journal features that only an embedded log uses: atomic changes, values, truncation inside a batch, a
 // small first segment, and read-only views. A random workload is crashed at every disk operation, and views are opened
-// while the workload runs.
+// while the workload runs. Inspection is tested here too, because it reads beside a writer in the same way.
 #include "journal/journal_view.h"
 #include "test/support/workload.h"
+#include "tools/inspect.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;
@@ -206,6 +207,13 @@ class Beside final : public FileSystem {
   std::function<void()> between_;
 };
 
+// Checks that an inspection has found no fault of any kind, and lists its blocks without a gap or a repetition.
+void CheckClean(const Inspection& inspection) {
+  CHECK_OK(inspection.verdict);
+  CHECK(!inspection.report.torn && inspection.report.damaged_blocks == 0 && inspection.damage.empty());
+  CHECK_EQUAL(inspection.blocks.size(), inspection.report.blocks);
+}
+
 }  // namespace
 
 TEST("a crash at any operation keeps every acknowledged change and leaves no change half applied") {
@@ -345,6 +353,91 @@ TEST("a view keeps all acknowledged entries when a segment is reused while the v
     CHECK_OK(view.status());
     CHECK(view.value()->index().Find(0).tail().index >= acknowledged);
   }
+}
+
+TEST("an inspection takes no block for damaged or torn because it was written during the inspection") {
+  // A single new block can look uncertain. A second new block says that the first was durable, which can look corrupt.
+  for (const int blocks : {1, 2}) {
+    for (int point = 0, accesses = 0; point <= accesses; ++point) {
+      Writer writer(1, WriteMode::kSync);
+      writer.Run(3);
+      accesses = 0;
+      Beside beside(writer.disk, [&] {
+        if (++accesses != point) return;
+        for (int block = 0; block < blocks; ++block) {
+          CHECK_OK(writer.Append(0, 2, 5000));
+          writer.Flush();
+        }
+      });
+      CheckClean(InspectDirectory(beside, kDirectory, SIZE_MAX));
+    }
+  }
+}
+
+TEST("an inspection finds no fault while the writer frees and reuses the segments that it reads") {
+  for (int point = 0, accesses = 0; point <= accesses; point += static_cast<int>(Stride())) {
+    Writer writer(1, WriteMode::kSync);
+    writer.Run(30);
+    accesses = 0;
+    Beside beside(writer.disk, [&] {
+      if (++accesses == point) writer.Run(60);
+    });
+    CheckClean(InspectDirectory(beside, kDirectory, SIZE_MAX));
+  }
+}
+
+TEST("an inspection reports a damaged block only if the writer has not freed its segment meanwhile") {
+  for (const bool is_freed : {false, true}) {
+    Writer writer(1, WriteMode::kSync);
+    const auto on_disk = [&] { return InspectDirectory(writer.disk, kDirectory, 1); };
+    CHECK_OK(writer.Append(0, 1, 13000));
+    writer.Flush();
+    const BlockHeader damaged = on_disk().blocks.back().header;
+    // Sublog 0 fills segment 1, and ends in segment 2. Sublog 1 keeps the later segments in use.
+    for (uint32_t segment = 1; segment < 3; segment = on_disk().report.end.segment) {
+      CHECK_OK(writer.Append(segment - 1, 1, 13000));
+      writer.Flush();
+    }
+    const IndexTerm tail = on_disk().logs.at(0).tail;
+    // The reader gets a wrong byte in the first batch. The writer frees its segment once a later segment is being read.
+    Beside beside(writer.disk, [] {});
+    bool has_read_damage = false;
+    beside.on_read = [&](std::span<uint8_t> bytes, uint64_t offset) {
+      if (damaged.offset < offset || damaged.offset + damaged.block_bytes > offset + bytes.size()) return;
+      const std::span<uint8_t> block = bytes.subspan(damaged.offset - offset);
+      if (BlockHeader header; ParseBlockHeader(block.data(), &header) && header.nonce == damaged.nonce) {
+        block[2000] ^= 0xff;
+        has_read_damage = true;
+      } else if (is_freed && has_read_damage && on_disk().segments.at(0).number == 1) {
+        CHECK_OK(writer.Apply({{.truncate_through = tail}}));
+        writer.Flush();
+      }
+    };
+    const Inspection inspection = InspectDirectory(beside, kDirectory, 0);
+    CHECK_OK(inspection.verdict);
+    CHECK_EQUAL(inspection.segments.at(0).number, is_freed ? 2U : 1U);
+    CHECK_EQUAL(inspection.report.damaged_blocks, is_freed ? 0U : 1U);
+  }
+}
+
+TEST("a writer that keeps adding segments does not hide real damage from an inspection or a view") {
+  Writer writer(1, WriteMode::kSync);
+  for (int block = 0; block < 3; ++block) writer.Run(1);
+  const auto append = [&] {
+    CHECK_OK(writer.Append(0, 1, 13000));
+    writer.Flush();
+  };
+  // A segment whose header is lost cannot be opened, not even by its footer.
+  while (InspectDirectory(writer.disk, kDirectory, 0).report.end.segment < 3) append();
+  const std::string path = JoinPath(kDirectory, SegmentName(2));
+  writer.disk.SetContent(path, Bytes(writer.disk.Content(path).size()));
+  int lists = 0;
+  Beside beside(writer.disk, [&] {
+    if (std::exchange(lists, beside.lists) == beside.lists) return;
+    for (int block = 0; block < 15; ++block) append();
+  });
+  CHECK_EQUAL(InspectDirectory(beside, kDirectory, 0).verdict.file(), path);
+  CHECK_EQUAL(JournalView::Open(beside, kDirectory, {}).status().file(), path);
 }
 
 TEST("S27: on a full disk, batches and values leave room for a truncation, also in a small first segment") {

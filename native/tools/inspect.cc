@@ -5,6 +5,7 @@
 #include <deque>
 
 #include "journal/journal.h"
+#include "recovery/live_recovery.h"
 
 namespace scriptorium {
 namespace {
@@ -37,12 +38,14 @@ bool IsBatchIntact(File& file, const RecoveryOptions& options, uint64_t sublog, 
   return batch.ok() && batch.value().sublog == sublog && batch.value().first_index == entry.first_index;
 }
 
-// Reads every batch and marks the damaged ones. A batch counts as damaged only if a second read also fails.
-void MarkEveryDamage(FileSystem& files, const std::string& directory, const RecoveryOptions& options, LogIndex* index) {
+// Reads every batch and marks the damaged ones. A batch counts as damaged only if a second read also fails, and if a
+// writer has not freed the batch's segment in the meantime.
+void MarkEveryDamage(FileSystem& files, const std::string& directory, const Identity& identity,
+                     const RecoveryOptions& options, Recovered* recovered) {
   std::vector<DamagedRange> damage;
   std::unique_ptr<File> file;
   uint32_t open_segment = 0;
-  for (const auto& [sublog, log] : index->sublogs()) {
+  for (const auto& [sublog, log] : recovered->index.sublogs()) {
     for (const BatchEntry& entry : log.batches()) {
       if (entry.hole()) continue;
       if (entry.segment != open_segment) {
@@ -53,11 +56,13 @@ void MarkEveryDamage(FileSystem& files, const std::string& directory, const Reco
         open_segment = entry.segment;
       }
       if (IsBatchIntact(*file, options, sublog, entry) || IsBatchIntact(*file, options, sublog, entry)) continue;
+      const Status kept = CheckSegmentKept(files, directory, identity, options, *recovered, entry.segment);
+      if (kept.code() == Code::kRangeGone) continue;
       damage.push_back({sublog, entry.first_index, 0, {entry.segment, entry.offset}});
     }
   }
   for (const DamagedRange& range : damage) {
-    index->Make(range.sublog).value()->MarkDamaged(range.from, range.at, std::nullopt);
+    recovered->index.Make(range.sublog).value()->MarkDamaged(range.from, range.at, std::nullopt);
   }
 }
 
@@ -72,7 +77,6 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   }
   const Identity& identity = loaded.value().identity;
   inspection.identity = identity;
-  inspection.segments = ReadableSegments(files, directory, identity);
   std::deque<BlockSummary> newest;
   RecoveryOptions options;
   options.make_durable = false;
@@ -81,10 +85,13 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   options.direct = volume.ok() && volume.value().direct;
   if (volume.ok()) options.alignment = volume.value().alignment;
   options.on_block = [&](const BlockSummary& block) {
+    // A repeated recovery begins at the oldest block again.
+    if (!newest.empty() && newest.back().header.sequence + 1 != block.header.sequence) newest.clear();
     newest.push_back(block);
     if (newest.size() > max_blocks) newest.pop_front();
   };
-  Result<Recovered> recovered = Recover(files, directory, identity, options, &inspection.report);
+  Result<Recovered> recovered = RecoverLive(files, directory, identity, options, &inspection.report);
+  inspection.segments = ReadableSegments(files, directory, identity);
   inspection.blocks.assign(newest.begin(), newest.end());
   // The recovery above reads every block, so it fails at any corrupt block. A scribe may still be able to open this
   // journal, because a scribe reads only the footer of a full segment. So recover again, using the footers. If that
@@ -93,9 +100,10 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
     options.use_footers = true;
     options.on_block = nullptr;
     RecoveryReport report;
-    Result<Recovered> opened = Recover(files, directory, identity, options, &report);
+    Result<Recovered> opened = RecoverLive(files, directory, identity, options, &report);
+    if (opened.status().code() == Code::kOverloaded) recovered = opened.status();
     if (opened.ok()) {
-      MarkEveryDamage(files, directory, options, &opened.value().index);
+      MarkEveryDamage(files, directory, identity, options, &opened.value());
       inspection.report = report;
       recovered = std::move(opened);
     }

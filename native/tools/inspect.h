@@ -1,6 +1,6 @@
 // Inspects a journal's directory without writing to it. Inspection reads all blocks and lists every damaged batch. It
 // can find damage that opening the journal misses, because opening reads only the footer of each full segment. Another
-// process may have the journal open, but a write in progress can then look like damage.
+// process may be writing to the journal. Inspection then covers at least what was acknowledged when it began.
 //
 // This folder holds the native parts of the operator's commands. Its other files repair a directory (offline_repair.h,
 // trailing_data.h) and measure a disk (probe_disk.h).
@@ -35,6 +35,7 @@ struct Inspection {
 };
 
 // Inspects `directory`, and lists at most `max_blocks` of its newest blocks. Errors are reported in `verdict`.
+// OVERLOADED there says nothing about the directory: a writer has replaced segments faster than they could be read.
 Inspection InspectDirectory(FileSystem& files, const std::string& directory, size_t max_blocks);
 
 }  // namespace scriptorium

@@ -24,6 +24,7 @@
 #include "recovery/checksum_reconstruction.cc"
 #include "recovery/footer_walk.cc"
 #include "recovery/late_writes.cc"
+#include "recovery/live_recovery.cc"
 #include "recovery/recovery.cc"
 #include "recovery/segment_scanner.cc"
 #include "recovery/segment_set.cc"

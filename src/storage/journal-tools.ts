@@ -1,5 +1,5 @@
 /**
- * Offline tools that inspect and repair the journal of a stopped process, and measure the speed of a disk. A repair
+ * Tools that inspect a journal, repair the journal of a stopped process, and measure the speed of a disk. A repair
  * removes log data only if the caller explicitly passes a "cut": the position at which to cut off the journal.
  */
 
@@ -46,10 +46,12 @@ export interface InspectReport {
 }
 
 /**
- * Inspects the directory of a closed `DurableLog` or a stopped scribe, and lists its newest `maxBlocks` blocks. Writes
- * nothing and takes no lock. If a process is using the directory, a write in progress may look like damage.
+ * Inspects the directory of a `DurableLog` or a scribe, and lists its newest `maxBlocks` blocks. Writes nothing and
+ * takes no lock. Another process may be writing to the directory. The report then covers at least the writes that were
+ * acknowledged before this call.
  * @example const { verdict, failure } = await inspectDirectory('./orders');
- * @throws BAD_OPTION. If the directory cannot be opened, the reason is in the report's `failure` and is not thrown.
+ * @throws BAD_OPTION; OVERLOADED if a writer replaces segment files faster than they can be read. If the directory
+ * cannot be opened, the reason is in the report's `failure` and is not thrown.
  */
 export function inspectDirectory(directory: string, maxBlocks = 100): Promise<InspectReport> {
   return translateErrorsAsync(async () => toReport(await addon().inspect(directory, maxBlocks)));
@@ -92,6 +94,8 @@ function toReport({ failure, ...native }: NativeInspection): InspectReport {
   if (failure === null) return { ...found, verdict: found.report.tail, failure: null };
   const { file, offset } = failure;
   const error = toScriptoriumError(failure) as ScriptoriumError;
+  // This error is no verdict on the directory: the inspection could not keep up with a writer.
+  if (error.code === 'OVERLOADED') throw error;
   const place = file === undefined || offset === undefined ? {} : { file, offset };
   return { ...found, verdict: 'refused', failure: { error, ...place } };
 }
@@ -109,7 +113,8 @@ export interface RepairPlan extends InspectReport {
 /**
  * Plans the repair of a damaged directory, and reports which data the repair would lose. Writes nothing.
  * @example const { cut } = await planRepair('./orders');
- * @throws BAD_OPTION, NOT_FORMATTED. Damage is reported in the plan's `failure` and is not thrown.
+ * @throws BAD_OPTION, NOT_FORMATTED; OVERLOADED as for `inspectDirectory`. Damage is reported in the plan's `failure`
+ * and is not thrown.
  */
 export function planRepair(directory: string): Promise<RepairPlan> {
   return translateErrorsAsync(async () => {
