@@ -39,6 +39,18 @@ test('a restart finds exactly the objects that were stored concurrently and not 
   assert.equal(readdirSync(folder.pathOf()).length, 4);
 });
 
+test('a label that is deleted while a tool reads the folder does not count as damaged', async (context) => {
+  const { directory, store, put } = await open();
+  for (const index of [50, 60]) await put(index, verificationAt(1));
+  const files = await BlobFiles.open(directory, store.files.folder.clusterId);
+  const listed = await files.folder.names();
+  context.mock.method(files.folder, 'names', async () => listed, { times: 1 });
+  store.drop(idAt(50));
+  await store.settled();
+  const read = await ObjectStore.open(files);
+  assert.deepEqual([indexesIn(read), [...read.unknown]], [[60], []]);
+});
+
 test('a snapshot is offered only once its verification is durable, and the newest verification wins', async () => {
   const { store, put, restart } = await open();
   await put(50);

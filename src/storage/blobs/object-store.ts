@@ -72,6 +72,8 @@ export class ObjectStore {
     const store = new ObjectStore(files);
     for (const id of (await files.folder.names()).flatMap((name) => /^([\da-f]{64})\.label$/.exec(name)?.[1] ?? [])) {
       const label = await files.folder.readMetadata(`${id}.label`, OBJECT_LABEL);
+      // While a tool reads the folder, a running scribe can delete a label that the tool has listed. That is no damage.
+      if (label === null && !(await files.folder.names()).includes(`${id}.label`)) continue;
       if (label === null || idOf(label.descriptor) !== id) store.unknown.add(id);
       else store.#add({ ...label, id, snapshot: manifestOf(label.descriptor) });
     }
