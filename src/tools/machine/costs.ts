@@ -90,10 +90,13 @@ export const costTable = ({ commands, refusedShare }: MachineCosts): Table => ({
   }),
 });
 
+/** True if the state machine has refused so large a share of the calls (0 to 1) that a load says little of real use. */
+export const isMostlyRefused = (refusedShare: number): boolean => refusedShare > 0.5;
+
 /** Returns a warning if most calls were refused, because the benchmark then says little about real use. */
 export function refusalsOf({ commands, refusedShare }: MachineCosts): string[] {
-  const futile = commands.filter(({ calls, refused }) => refused > calls / 2);
+  const futile = commands.filter(({ calls, refused }) => isMostlyRefused(refused / calls));
   const names = futile.map(({ name, why }) => `${name} (it ${why})`);
-  const which = names.length > 0 ? `calls of ${names.join(', ')}` : refusedShare > 0.5 && 'calls';
+  const which = names.length > 0 ? `calls of ${names.join(', ')}` : isMostlyRefused(refusedShare) && 'calls';
   return which ? [`Most ${which} were refused, so the rates say little of real use. --calls sets the inputs.`] : [];
 }

@@ -38,7 +38,7 @@ export function machineSubject(machine: UserMachine, system: Cluster, mode: stri
     const sent = machine.isTyped ? commands[command.name]!(input as never) : service.propose(command.bytesOf(input));
     return sent.catch((error) => rejected(command.name, error));
   };
-  const target = { caller: () => call, acknowledged: () => void counts.answered++, counts };
+  const target = { caller: () => call, acknowledged: () => void counts.answered++ };
   const refusedShare = (): number => counts.refused / Math.max(1, counts.answered);
   return {
     mode,

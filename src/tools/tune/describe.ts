@@ -9,7 +9,7 @@ import { refusalsOf } from '../machine/costs.ts';
 import { keeps, percentileName, percentileOf } from './goal.ts';
 import { chooseLoad, WORTH } from './load-choice.ts';
 import { keyOf, ownerOf, type Setting } from './settings.ts';
-import { isMachine, type TuneReport } from './tune.ts';
+import { isMachine, isRealistic, type TuneReport } from './tune.ts';
 
 const WITHOUT_MACHINE = 'This load ran without a state machine. Yours will add time; use --machine to include it.';
 
@@ -88,11 +88,12 @@ function verdictOf(report: TuneReport) {
     unmeasured: `Not compared: the measurement ended before ${defaults} were compared with others.`,
     unsure: `No clear gain: ${other} looked best at first, but repeated rounds vary too much to show that it beats ${before}. Change nothing, or give more --seconds.`,
     level: `Keep ${defaults}: no gain over ${formatShare(WORTH)} was confirmed near this load${goal ? ` within ${goal.text}` : ''}.`,
-    behind: `Set ${other}: it gives ${gives} than ${before}.${isRunning ? ' tune --apply would set it.' : ''}`,
+    behind: `Set ${other}: it gives ${gives} than ${before}.${isRunning && isRealistic(report) ? ' tune --apply would set it.' : ''}`,
     kept: `Applied ${other}: ${again}. A server loses it when it restarts, unless it is in its settings file. tune --undo takes it back.`,
     stored: `Applied ${other}: ${again}. It is in the fleet's settings.toml, and outlasts restarts. tune --undo takes it back.`,
     worse: `Went back from ${other} to ${defaults}: ${again}${ratio < 1 ? '' : `, but missed ${goal?.text}`}.`,
     unconfirmed: `Went back from ${other} to ${defaults}: the measurement ended before it was confirmed.`,
+    withheld: `Did not apply ${other}: your state machine threw errors or refused most calls, so the load was not realistic. Fix that, and run tune again.`,
     unknown: `Some servers may have kept ${other}: status shows which, and tune --undo takes it back.`,
   }[kind];
   const isSure = ['level', 'behind', 'kept', 'stored', 'worse'].includes(kind);

@@ -27,6 +27,7 @@ import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';
+import { isMostlyRefused } from '../machine/costs.ts';
 import { describeErrors, type MachineErrors } from '../machine/errors.ts';
 import { type Goal, keeps } from './goal.ts';
 import {
@@ -119,15 +120,22 @@ export function verdictOf(ratios: readonly number[]): Verdict {
   return { kind: isLevel ? 'level' : 'unsure', ratio };
 }
 
+type MachineFaults = Pick<TuneReport, 'thrown' | 'refusedShare'>;
+
+/** False if the user's state machine has thrown errors or refused most calls. It then did not do its usual work. */
+export const isRealistic = ({ thrown, refusedShare }: MachineFaults): boolean =>
+  thrown === null && !isMostlyRefused(refusedShare);
+
 interface Applied {
   /**
    * - `kept`: the servers use the setting until they restart.
    * - `stored`: the setting is also in their settings file, so it survives a restart.
    * - `worse`: the setting did worse in the final measurement, and was not applied.
    * - `unconfirmed`: the final measurement ended early, so the setting was not applied.
+   * - `withheld`: the load did not resemble real use (`isRealistic`), so the setting was not applied.
    * - `unknown`: not every server confirmed that it applied the setting.
    */
-  readonly kind: 'kept' | 'stored' | 'worse' | 'unconfirmed' | 'unknown';
+  readonly kind: 'kept' | 'stored' | 'worse' | 'unconfirmed' | 'withheld' | 'unknown';
   /**
    * The throughput with the setting divided by the throughput with the defaults, in the final measurement. Null if that
    * measurement has no result.
@@ -318,8 +326,7 @@ export class Tuning {
     const limits = new Map<Point, Limit | null>();
     for (const point of new Set([choice.point, tried])) limits.set(point, await this.#limitOf(point, hardware));
     const { settings, abRun } = await this.#compareSettings(tried);
-    const thrown = (subject.errors && describeErrors(subject.errors)) || null;
-    const applied = abRun?.verdict.kind === 'behind' && thrown === null ? await this.apply(tried, abRun.setting) : null;
+    const applied = abRun?.verdict.kind === 'behind' ? await this.apply(tried, abRun.setting) : null;
     const isBetter = ['behind', 'kept'].includes(applied?.kind ?? abRun?.verdict.kind ?? '');
     const chosen = isBetter ? tried : choice.point;
     const last = await this.#noise.sample();
@@ -335,8 +342,7 @@ export class Tuning {
       choice: { ...choice, point: chosen },
       limit: limits.get(chosen) ?? null,
       hardware,
-      thrown,
-      refusedShare: subject.refusedShare?.() ?? 0,
+      ...this.#machineFaults(),
       absences: absencesIn(hardware, used),
       settings,
       abRun,
@@ -358,12 +364,19 @@ export class Tuning {
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
     const { keep } = this.#options;
     if (keep === undefined) return null;
+    if (!isRealistic(this.#machineFaults())) return { kind: 'withheld', ratio: null };
     this.#step = () => 'measuring the best setting once more before it is applied';
     const { ratios, isUsable } = await this.#pairs(load, setting, 1 + APPLY_PART);
     const ratio = median(ratios);
     if (this.#signal.aborted || ratio === null) return { kind: 'unconfirmed', ratio };
     if (ratio < 1 || !isUsable) return { kind: 'worse', ratio };
     return { kind: (await this.#attempt(() => keep(setting))) === null ? 'unknown' : 'kept', ratio };
+  }
+
+  #machineFaults(): MachineFaults {
+    const { subject } = this.#options;
+    const thrown = (subject.errors && describeErrors(subject.errors)) || null;
+    return { thrown, refusedShare: subject.refusedShare?.() ?? 0 };
   }
 
   /**

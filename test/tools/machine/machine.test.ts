@@ -77,11 +77,11 @@ test('a typed machine whose command and timer throw', async (context) => {
   const machine = await load(path, 'export const commands = {};');
   await context.test('fails bench, which does not take a refusal for an error', async () => {
     await using service = await Client.connect({ workers: stress.workers });
-    const { errors, target } = machineSubject(machine, { service } as never, '', () => {});
+    const { errors, target, refusedShare } = machineSubject(machine, { service } as never, '', () => {});
     const countTimers = await watchTimers(service, errors);
-    for (const _ of machine.commands) await target().caller()();
+    for (const _ of machine.commands) await target().caller()().then(target().acknowledged);
     await countTimers();
-    assert.equal(target().counts.refused, 1);
+    assert.equal(refusedShare(), 1 / 3);
     const { health, note } = failureOf({ steps: [], readBack: null, machine: { errors } } as never)!;
     assert.equal(health, 'bad');
     assert.match(note, /^1 command and \d+ timer runs? threw an error; fix the command bug: .*cents/);

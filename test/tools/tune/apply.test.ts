@@ -51,6 +51,8 @@ test('tune keeps a setting only if it is confirmed to be better, and only until 
       await until('the lease to end', async () =>
         (await statusesOf(cluster)).every(({ override }) => override === null) ? true : undefined,
       );
+      for (const fault of [{ refusedShare: () => 0.9 }, { errors: { commands: 1, timers: 0, example: 'a bug' } }])
+        assert.equal(await apply(1_048_576, { subject: { ...subject, ...fault } }), 'withheld');
       await assertInForce(cluster, CONFIGURED);
       assert.equal(await apply(1_048_576), 'kept');
       assert.equal(await apply(4096), 'worse');

@@ -289,6 +289,7 @@ test('the terminal, the page, the code and the settings file give the same advic
     stored: /outlasts restarts/,
     worse: /Went back.*measured again, it gave/,
     unconfirmed: /before it was confirmed/,
+    withheld: /Did not apply/,
     unknown: /may have kept/,
   };
   const kinds = Object.keys(patterns) as (keyof typeof patterns)[];
@@ -311,7 +312,7 @@ test('the terminal, the page, the code and the settings file give the same advic
       assert.equal(/startNode.* maxBlockBytes: 65536\n.*\n.*\[node\]/.test(text), isAdvised, kind);
     }
     assert.equal(codeOf({ ...report, workload: 'journal' }).includes('maxBlockBytes'), isAdvised, kind);
-    assert.equal(page.includes('tile warning wide'), kind.startsWith('un'), kind);
+    assert.equal(page.includes('tile warning wide'), kind.startsWith('un') || kind === 'withheld', kind);
   }
 });
 
