@@ -21,7 +21,7 @@ export interface Questions {
   listen(question: { readonly ports: readonly number[]; readonly greeting: string }): Promise<null>;
   /** Connects to each target. Returns null for each that was reached, and the reason for each that was not. */
   reach(question: { readonly targets: readonly Target[] }): Promise<readonly (string | null)[]>;
-  /** Waits until the scribe at this address answers. Fails after half a minute. */
+  /** Waits up to half a minute until the scribe at this address answers. */
   answers(question: { readonly address: string }): Promise<null>;
   /**
    * Waits until the cluster is healthy enough for one server to be stopped, and then returns null. After `waitMillis`,

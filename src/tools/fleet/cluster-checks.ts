@@ -5,13 +5,11 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
-import { scribeStatus } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
-import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
+import { awaitStart, type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { checkHealth } from '../../ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
-import { until } from '../cluster/until.ts';
 import { foreignData } from './foreign-data.ts';
 
 const POLL_MILLIS = 400;
@@ -23,14 +21,9 @@ async function contactsWith(workers: readonly string[]): Promise<Contacts> {
   return { clusterId: file.clusterId, security, scribes: contactsOf(file), workers };
 }
 
-/** Waits until the scribe at `address` answers a status request. Rejects after 30 seconds. */
+/** Waits up to 30 seconds until the scribe at `address` answers a status request. */
 export async function untilAnswers(address: string): Promise<null> {
-  const access = await contactsWith([]);
-  await until(
-    `an answer from ${address}`,
-    async () => (await scribeStatus(address, access)) ?? undefined,
-    START_MILLIS,
-  );
+  await awaitStart([address], await contactsWith([]), START_MILLIS);
   return null;
 }
 

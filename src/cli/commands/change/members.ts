@@ -5,18 +5,18 @@
  * complete, and write the new addresses of the scribes into the cluster file.
  */
 
-import { pause, systemClock } from '../../../base/clock.ts';
+import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
 import { membersOf, quorumsOf } from '../../../core/quorum.ts';
 import type { Voters } from '../../../core/types.ts';
-import { askEach } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { IndexedConfiguration } from '../../../net/status/status.ts';
 import { whyWorseLayout } from '../../../ops/operator/control/layout.ts';
 import {
   awaitShards,
+  awaitStart,
   type Contacts,
   completeMembershipChange,
   describeMembers,
@@ -70,7 +70,6 @@ const changeOptions = {
 const ELECTION_TIMEOUT_MILLIS = 30_000;
 /** How long to wait for a server that is still starting. A mistyped address fails only after this time. */
 const START_TIMEOUT_SECONDS = 60;
-const START_POLL_MILLIS = 250;
 const START_DESCRIPTION = `The command first waits up to ${START_TIMEOUT_SECONDS} s for it to start, or --wait-seconds if that is less.`;
 const NON_VOTER_DESCRIPTION = 'Address of the new node or `scribe --spare`, which was started on a blank directory';
 
@@ -141,23 +140,12 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
     );
 }
 
-/**
- * Waits for servers that the operator has only just started. Returns true if any server was silent at first. A timeout
- * is no error here, because the caller's next request to that server reports the cause.
- */
-async function awaitStart(addresses: readonly string[], access: Access, maxSeconds: number): Promise<boolean> {
-  const findSilent = async (): Promise<string[]> =>
-    (await askEach(addresses, access))
-      .filter(({ status, refusal }) => status === null && refusal === null)
-      .map((asked) => asked.address);
-  const silent = await findSilent();
-  if (silent.length === 0) return false;
+/** Waits for servers that the operator has only just started. Returns true if any server was silent at first. */
+function awaitNewServers(addresses: readonly string[], access: Access, maxSeconds: number): Promise<boolean> {
   const seconds = Math.min(START_TIMEOUT_SECONDS, maxSeconds);
-  note(`waiting up to ${seconds} s for an answer from ${silent.join(', ')}; no change has been requested yet`);
-  const end = systemClock.now() + seconds * 1000;
-  do await pause(START_POLL_MILLIS);
-  while (systemClock.now() < end && (await findSilent()).length > 0);
-  return true;
+  return awaitStart(addresses, access, seconds * 1000, (silent) =>
+    note(`waiting up to ${seconds} s for an answer from ${silent.join(', ')}; no change has been requested yet`),
+  );
 }
 
 /** `beforeWait` is the configuration before the command waited for the new scribe, or null if it did not wait. */
@@ -180,7 +168,7 @@ async function carryOut(
   const known = await contacts(settings);
   const first = await findLeader(known);
   const where = newAddress?.(first.status.configuration);
-  const hasWaited = where !== undefined && (await awaitStart([where], known, settings.waitSeconds));
+  const hasWaited = where !== undefined && (await awaitNewServers([where], known, settings.waitSeconds));
   // The leader and its configuration can change during the wait.
   const leader = hasWaited ? await findLeader(known) : first;
   const change = await choose(leader.status.configuration, known, hasWaited ? first.status.configuration : null);
@@ -376,7 +364,7 @@ const moveMembers = defineCommand({
     const access = await contacts(settings);
     const given = settings.scribe.map((text) => parseScribe(text));
     const newAddresses = given.map((scribe) => scribe.address);
-    await awaitStart(newAddresses, access, settings.waitSeconds);
+    await awaitNewServers(newAddresses, access, settings.waitSeconds);
     const moved = await Promise.all(given.map((scribe) => movedScribe(scribe, access)));
     // Update the cluster file before looking for a leader. An election may need the votes of the moved scribes, and
     // workers find those scribes by rereading the file.

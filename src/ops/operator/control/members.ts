@@ -62,6 +62,7 @@ export interface Leader {
 const TIMEOUT_MILLIS = 5_000;
 const POLL_MILLIS = 50;
 const SHARDS_POLL_MILLIS = 250;
+const START_POLL_MILLIS = 250;
 
 /** Errors that leave the outcome of a membership change unknown. The next leader knows the outcome. */
 const OUTCOME_UNKNOWN: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
@@ -159,6 +160,31 @@ function whereMet(configuration: IndexedConfiguration, met: readonly MetScribe[]
   return met.reduce((known, { address, status: { scribeId, storageUuid } }) => {
     return withAddress(known, { scribeId, storageUuid, address }) ?? known;
   }, configuration);
+}
+
+/**
+ * Waits until servers that were only just started answer at `addresses`. Returns true if any server was silent at first.
+ * A timeout is no error here, because the caller's next request to that server reports the cause.
+ *
+ * @param onWait - Called once with the silent addresses, if there are any.
+ */
+export async function awaitStart(
+  addresses: readonly string[],
+  access: Access,
+  timeoutMillis: number,
+  onWait?: (silent: readonly string[]) => void,
+): Promise<boolean> {
+  const findSilent = async (): Promise<string[]> =>
+    (await askEach(addresses, access))
+      .filter(({ status, refusal }) => status === null && refusal === null)
+      .map(({ address }) => address);
+  const silent = await findSilent();
+  if (silent.length === 0) return false;
+  onWait?.(silent);
+  const end = systemClock.now() + timeoutMillis;
+  do await pause(START_POLL_MILLIS);
+  while (systemClock.now() < end && (await findSilent()).length > 0);
+  return true;
 }
 
 /**
