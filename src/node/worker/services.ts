@@ -8,7 +8,7 @@
 import type { Bound } from '../../base/alarms/bounds.ts';
 import { periodicJob } from '../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Batch, Index } from '../../core/types.ts';
@@ -26,6 +26,7 @@ import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { type DataBlobCatalog, deadBy } from '../../wire/data-blob.ts';
 import { Client } from '../client/client.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
+import type { Program } from '../machine/code.ts';
 import { textOf } from '../machine/result-writer.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
@@ -362,6 +363,17 @@ export class Services {
     return await Client.connect({ workers, clusterId, shard, tls });
   }
 
+  /** Returns the code that this worker runs, or null if that code has another hash or cannot be found any more. */
+  async #runningProgram(hash: string): Promise<Program | null> {
+    const { host } = this.#worker;
+    try {
+      return hash === host.code.hash ? await host.programOf(host.code) : null;
+    } catch (error) {
+      if (isScriptoriumError(error) && error.code === 'CODE_MISSING') return null;
+      throw error;
+    }
+  }
+
   #readApplied(query: Uint8Array, index: Index, isHint = false): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       checkQuery(query);
@@ -434,8 +446,7 @@ export class Services {
             configuration,
             lastOutOfLineEntry: () => driver.tally.lastOutOfLineEntry,
             propose: (proposal) => driver.propose(proposal),
-            runningProgram: async (hash) =>
-              hash === host.code.hash ? await host.programOf(host.code).catch(() => null) : null,
+            runningProgram: (hash) => this.#runningProgram(hash),
           },
           until,
         ),

@@ -127,7 +127,9 @@ export class HistoryOnScribes implements StoredHistory {
       if (whyDistrusted(access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
     // After a restore, the scribes' copy has the old cluster's signature, until the leader has stored the code again.
     const program = await this.#known.runningProgram?.(hash);
-    return program != null && 'text' in program ? signBundle(access, program) : null;
+    const signed = program != null && 'text' in program ? signBundle(access, program) : null;
+    // A restore would refuse to read a larger bundle.
+    return signed !== null && signed.bytes.length <= MAX_BUNDLE_BYTES ? signed : null;
   }
 
   async dataBlobIds(keepsNeededBlobs: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]> {
