@@ -199,6 +199,8 @@ export async function archiveGaps(world: World): Promise<void> {
   const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
   demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
   demand((await cluster.alarms()).includes('archive-gap'), 'gap-not-told', () => 'no alarm');
+  const isCauseLogged = world.trace.some((line) => line.includes('the archive must resume at a snapshot'));
+  demand(isCauseLogged, 'gap-not-told', () => 'no log line gives the cause');
 }
 
 /**
