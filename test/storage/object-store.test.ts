@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { verifyBlobs } from '../../src/ops/operator/offline/offline-data-blobs.ts';
 import { BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../src/storage/blobs/object-store.ts';
 import { type Pieces, pieceBytesOf, piecesOf } from '../../src/wire/blob.ts';
@@ -49,6 +50,17 @@ test('a label that is deleted while a tool reads the folder does not count as da
   await store.settled();
   const read = await ObjectStore.open(files);
   assert.deepEqual([indexesIn(read), [...read.unknown]], [[60], []]);
+});
+
+test('verification reports a missing file of a snapshot, and a missing snapshot at the start of the log', async () => {
+  const { directory, folder, put } = await open();
+  await put(50, verificationAt(1));
+  const faultsWithLogAfter = async (index: number) =>
+    (await verifyBlobs(directory, folder.clusterId, new Map([[0, index]]))).damaged;
+  assert.deepEqual(await faultsWithLogAfter(50), []);
+  assert.deepEqual(await faultsWithLogAfter(60), ['snapshot-at-60']);
+  rmSync(folder.pathOf(blobFileName(idAt(50))));
+  assert.deepEqual(await faultsWithLogAfter(50), [idAt(50)]);
 });
 
 test('a snapshot is offered only once its verification is durable, and the newest verification wins', async () => {

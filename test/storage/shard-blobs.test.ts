@@ -46,7 +46,27 @@ test('shards keep blobs with the same id apart, and verification reads all shard
   assert.deepEqual(readdirSync(join(directory, 'blobs')).sort(), [blobFileName(7), '12']);
   assert.deepEqual(await disk.shards(), [0, 12]);
   writeFileSync(join(directory, 'blobs', '12', blobFileName(7)), 'rot');
-  assert.deepEqual(await verifyBlobs(directory, CLUSTER), { held: 2, damaged: ['12/7'] });
+  assert.deepEqual(await verifyBlobs(directory, CLUSTER), { held: 2, damaged: ['12/7'], notFound: 0 });
+});
+
+test('verification reports an unreadable index file, and counts the data blobs that it cannot find', async () => {
+  const { directory, shards } = await sharedSegment();
+  await shards[0].retain({ index: 60, through: 60, live: [60], open: [] });
+  writeFileSync(shards[0].folder.pathOf(INDEX_FILE), 'rot');
+  const { damaged, notFound } = await verifyBlobs(directory, CLUSTER);
+  assert.ok(damaged.includes(INDEX_FILE), `${damaged}`);
+  assert.equal(notFound, 1);
+});
+
+test('verification finds damage behind a gap in a data blob', async () => {
+  const directory = temporaryDirectory();
+  const disk = new BlobDisk(directory, CLUSTER);
+  const files = await open(disk, 0);
+  await files.kept.hold(SEGMENT);
+  files.addRun({ dataBlob: 60, block: 3, blocks: 1, index: 63, segment: SEGMENT, position: 0 });
+  await files.kept.save();
+  writeFileSync(disk.kept.pathsOf(SEGMENT)[1], Buffer.alloc(2 * BLOB_BLOCK_BYTES, 'rot'));
+  assert.deepEqual((await verifyBlobs(directory, CLUSTER)).damaged, [60]);
 });
 
 test('a kept segment stays until no shard has a live value in it', async () => {

@@ -314,10 +314,13 @@ export class BlobFiles {
 
   /** Yields all blocks of a blob in order. Each piece overwrites the memory of the previous one. Throws like `read`. */
   async *pieces(id: BlobId): AsyncGenerator<Piece, void> {
-    const end = this.#copyOf(id).blocks;
+    yield* this.#piecesBetween(id, 0, this.#copyOf(id).blocks);
+  }
+
+  async *#piecesBetween(id: BlobId, first: number, end: number): AsyncGenerator<Piece, void> {
     const step = blocksIn(STEP_BYTES);
-    const memory = Buffer.allocUnsafeSlow(pieceBytesOf(Math.min(end, step)));
-    for (let block = 0; block < end; block += step) {
+    const memory = Buffer.allocUnsafeSlow(pieceBytesOf(Math.min(end - first, step)));
+    for (let block = first; block < end; block += step) {
       const blocks = Math.min(step, end - block);
       yield pieceIn(await this.read([{ id, block, blocks }], memory.subarray(0, pieceBytesOf(blocks))));
     }
@@ -335,6 +338,14 @@ export class BlobFiles {
     };
     if (totals === undefined) await readAll(this.pieces(id));
     else await this.#notingDamage(id, () => readAll(checkedPieces(totals, this.pieces(id))));
+  }
+
+  /** Checks the blocks that a copy has. Unlike `verify`, it goes on past a gap. Rejects like `BlobFiles.read`. */
+  async verifyHeldBlocks(id: BlobId): Promise<void> {
+    await this.probe(id);
+    const { ownBlocks, runs } = this.#copyOf(id);
+    for (const { block, blocks } of [{ block: 0, blocks: ownBlocks }, ...runs])
+      for await (const _ of this.#piecesBetween(id, block, block + blocks));
   }
 
   /** Checks that the file of a copy still exists and has its full length. Rejects like `BlobFiles.read`. */

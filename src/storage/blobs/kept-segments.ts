@@ -51,6 +51,7 @@ interface Segment {
 const KEPT = /^kept-([\da-f]{16})\.log$/;
 const INDEX_FILE = /^([\da-f]{16})\.index$/;
 const digitsOf = (segment: number): string => segment.toString(16).padStart(16, '0');
+const indexFileOf = (segment: number): string => `${digitsOf(segment)}.index`;
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
 const blocksOf = (runs: readonly Run[]): number => runs.reduce((sum, { blocks }) => sum + blocks, 0);
@@ -225,6 +226,8 @@ export class KeptSegments {
 /** One shard's values in the kept segments. The caller must not let calls of the asynchronous methods overlap. */
 export class ShardSegments {
   readonly folder: BlobFolder;
+  /** The names of the index files that `load` has listed, but could not read. */
+  unreadableIndexFiles: readonly string[] = [];
   readonly #disk: KeptSegments;
   #segments = new Map<number, Segment>();
   readonly #unknown = new Set<number>();
@@ -277,13 +280,15 @@ export class ShardSegments {
   async load(names: readonly string[], beside: readonly string[], takes: (run: Run) => boolean): Promise<void> {
     await this.#disk.survey(this.folder.shard === 0 ? names : undefined, beside);
     const loaded = new Map<number, Segment>();
-    for (const segment of numbersIn(names, INDEX_FILE)) {
-      const runs = await this.folder.readMetadata(`${digitsOf(segment)}.index`, INDEX);
+    const indexed = numbersIn(names, INDEX_FILE);
+    for (const segment of indexed) {
+      const runs = await this.folder.readMetadata(indexFileOf(segment), INDEX);
       // If the runs lie in another segment, the index file has the wrong name, so treat it like a damaged file.
       if (runs === null || runs.some((run) => run.segment !== segment)) this.#unknown.add(segment);
       else loaded.set(segment, { runs: runs.filter(takes), isSaved: true });
     }
     this.#segments = loaded;
+    this.unreadableIndexFiles = indexed.filter((segment) => !loaded.has(segment)).map(indexFileOf);
     for (const segment of loaded.keys()) this.#unknown.delete(segment);
   }
 
@@ -328,7 +333,7 @@ export class ShardSegments {
     if (this.isSaved) return;
     await making(this.folder.directory, syncFolder(this.folder.directory));
     for (const [number, segment] of this.#segments) {
-      if (!segment.isSaved) await this.folder.writeMetadata(`${digitsOf(number)}.index`, INDEX, segment.runs);
+      if (!segment.isSaved) await this.folder.writeMetadata(indexFileOf(number), INDEX, segment.runs);
       segment.isSaved = true;
     }
     assert(this.isSaved, 'no segment is held or added while the indexes are being saved');
@@ -367,7 +372,7 @@ export class ShardSegments {
       } else if (!this.#unknown.has(number)) {
         this.#segments.delete(number);
         await this.#disk.release(number);
-        await this.folder.remove(`${digitsOf(number)}.index`);
+        await this.folder.remove(indexFileOf(number));
       }
     }
     // The journal moves a quiet shard's entries out of old segments, long before that shard saves its index files.

@@ -56,13 +56,14 @@ function describeDamagedBlocks(
 
 /**
  * Returns one line that says whether the journal would open, and what is damaged. A `clean` journal opens as it is. A
- * `torn` journal opens after dropping a write that a crash interrupted. A `refused` journal does not open.
+ * `damaged` journal opens, but cannot read some entries. A `torn` journal opens after dropping a write that a crash
+ * interrupted. A `refused` journal does not open.
  */
 export function describeVerdict({ identity, verdict, failure, report, damage }: InspectReport): string {
-  const elsewhere = identity?.scribeId === DURABLE_LOG_OWNER ? '' : ' that other scribes have';
+  const elsewhere = identity?.scribeId === DURABLE_LOG_OWNER ? '' : ' to fetch from other scribes';
   const blocks = report.damagedBlocks === 0 ? '' : `, ${describeDamagedBlocks(report, damage.length > 0)}`;
   const damaged = `${blocks}${damage.length === 0 ? '' : `, ${damage.length} damaged batches${elsewhere}`}`;
-  if (verdict === 'clean') return `clean${damaged}`;
+  if (verdict === 'clean') return `${damage.length > 0 ? 'damaged: the journal opens' : 'clean'}${damaged}`;
   if (verdict === 'torn')
     return `torn: ${report.tornBytes} bytes after the end of the journal were never acknowledged and would be dropped${damaged}`;
   return `refused: ${failure?.error.code}: ${failure?.error.message}`;

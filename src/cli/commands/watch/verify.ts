@@ -8,7 +8,9 @@ import type { ChosenShard } from '../../../ops/operator/control/each-shard.ts';
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { contactsOfShards, findShards } from '../../../ops/operator/control/shard-contacts.ts';
 import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
-import { verifyBlobs } from '../../../ops/operator/offline/offline-data-blobs.ts';
+import { type VerifiedBlobs, verifyBlobs } from '../../../ops/operator/offline/offline-data-blobs.ts';
+import type { InspectReport } from '../../../storage/journal-tools.ts';
+import { DURABLE_LOG_OWNER } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath } from '../../options/options.ts';
 import { eachShard, type ShardOutput, someShards } from '../../options/shards.ts';
@@ -25,12 +27,28 @@ const options = {
   json,
 };
 
+async function verifyBlobsBeside(directory: string, { identity, logs }: InspectReport): Promise<VerifiedBlobs> {
+  // A `DurableLog` has no blobs. It keeps its snapshots in the journal.
+  if (identity === null || identity.scribeId === DURABLE_LOG_OWNER) return { held: 0, damaged: [], notFound: 0 };
+  const logStarts = new Map(logs.map(({ sublog, logStart }) => [sublog, logStart.index]));
+  return await verifyBlobs(directory, identity.clusterId, logStarts);
+}
+
+function printBlobs({ held, damaged, notFound }: VerifiedBlobs): void {
+  print(`${held} blobs read; damaged or missing: ${damaged.join(', ') || 'none'}`);
+  if (notFound > 0)
+    print(
+      `${notFound} needed data blobs were not found whole. They may be in the newest part of the log or in the archive. ` +
+        'To see whether they are missing, run `scriptorium check` while the node runs.',
+    );
+}
+
 /** Checks the journal and the blobs of one scribe, and prints the result. Returns false if it finds a fault. */
 async function verifyDirectory(directory: string, asJson: boolean): Promise<boolean> {
   const found = await inspectJournal(directory, 0);
   const { verdict, report, failure, damage } = found;
-  const blobs =
-    found.identity === null ? { held: 0, damaged: [] } : await verifyBlobs(directory, found.identity.clusterId);
+  const blobs = await verifyBlobsBeside(directory, found);
+  const hasBlobs = blobs.held + blobs.damaged.length + blobs.notFound > 0;
   const place = failure?.file === undefined ? {} : { file: failure.file, offset: failure.offset };
   if (asJson)
     printJson({
@@ -42,10 +60,10 @@ async function verifyDirectory(directory: string, asJson: boolean): Promise<bool
       rebuiltBlocks: report.rebuiltBlocks,
       batches: report.batches,
       blocks: report.blocks,
-      ...(blobs.held > 0 && { blobs }),
+      ...(hasBlobs && { blobs }),
     });
   else print(`${directory}: ${describeVerdict(found)} (${report.blocks} blocks, ${report.batches} batches read)`);
-  if (!asJson && blobs.held > 0) print(`${blobs.held} blobs read; damaged: ${blobs.damaged.join(', ') || 'none'}`);
+  if (!asJson && hasBlobs) printBlobs(blobs);
   // The journal has a fault if needed entries are unreadable (`damage`), or if a block's header had to be rebuilt.
   // `report.damagedBlocks` alone is no fault, because the log may no longer need the unreadable parts of those blocks.
   return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && blobs.damaged.length === 0;

@@ -1,46 +1,82 @@
-/** Verifies the checksums of the blobs (data blobs, snapshots, chunks and bundles) in a scribe's directory. */
+/**
+ * Verifies the blobs (data blobs, snapshots, chunks and bundles) in a scribe's directory: that their checksums are
+ * right, and that no file is missing which the directory itself says it must have.
+ */
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { BlobDisk, BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import type { BlobId } from '../../../wire/blob.ts';
 
-interface Verified {
+export interface VerifiedBlobs {
+  /** The number of blobs that were read. */
   held: number;
+  /**
+   * What is damaged or missing: the id of a blob, the name of an index file, or `snapshot-at-N` for the snapshot that
+   * replaces the log up to entry N. In a shard S other than 0, the name begins with `S/`.
+   */
   damaged: BlobId[];
+  /**
+   * The number of needed data blobs that were not found, or only with gaps. That need not be a fault. Their blocks may
+   * be in the newest part of the log, which has no index file yet, or they may have moved to the archive.
+   */
+  notFound: number;
 }
 
 /**
- * Reads every blob of every shard, and resolves with the number of blobs and the ids of the damaged ones. The id of a
- * blob in shard N other than 0 is given as `N/ID`. A chunk that a snapshot names counts as damaged if it is missing.
- * The scribe may be running.
+ * Reads every blob of every shard. The scribe may be running.
+ * @param logStarts - For each shard, the index up to which its log was dropped, as read before this call.
  */
-export async function verifyBlobs(directory: string, clusterId: string): Promise<Verified> {
-  const all: Verified = { held: 0, damaged: [] };
+export async function verifyBlobs(
+  directory: string,
+  clusterId: string,
+  logStarts: ReadonlyMap<number, number> = new Map(),
+): Promise<VerifiedBlobs> {
+  const all: VerifiedBlobs = { held: 0, damaged: [], notFound: 0 };
   for (const shard of await new BlobDisk(directory, clusterId).shards()) {
-    const { held, damaged } = await verifyShard(directory, clusterId, shard);
+    const open = async (): Promise<ObjectStore> => ObjectStore.open(await BlobFiles.open(directory, clusterId, shard));
+    const { held, damaged, notFound } = await verifyShard(open, logStarts.get(shard) ?? 0);
     all.held += held;
     all.damaged.push(...damaged.map((id) => (shard === 0 ? id : `${shard}/${id}`)));
+    all.notFound += notFound;
   }
   return all;
 }
 
-async function verifyShard(directory: string, clusterId: string, shard: number): Promise<Verified> {
-  const damagedOf = async (files: BlobFiles, ids: readonly BlobId[]): Promise<BlobId[]> => {
-    for (const id of ids)
-      await files.verify(id).catch((error: unknown) => {
-        if (!isScriptoriumError(error) || !['CORRUPT', 'RANGE_GONE'].includes(error.code)) throw error;
-      });
-    return ids.filter((id) => files.find(id)?.isDamaged);
+async function verifyShard(open: () => Promise<ObjectStore>, logStart: number): Promise<VerifiedBlobs> {
+  const before = await open();
+  const suspects = await damagedAmong(before.files, before.files.ids);
+  // A running scribe may have added, deleted or moved a file during the check, which can make a blob look damaged or
+  // missing. So read the folder again, and report only the faults that are still there.
+  const now = await open();
+  const wereLost = lostIn(before, logStart);
+  const lost = lostIn(now, logStart).filter((name) => wereLost.includes(name));
+  return {
+    held: before.files.ids.length,
+    // `now.unknown` lists the snapshots and bundles whose label (metadata file) is damaged.
+    damaged: [...(await damagedAmong(now.files, suspects)), ...lost, ...now.unknown],
+    notFound: now.files.catalog.live.filter((id) => {
+      const copy = now.files.find(id);
+      return copy === undefined || !(copy.isWhole || copy.isDamaged);
+    }).length,
   };
-  const missingOf = (store: ObjectStore): string[] =>
-    store.chunks.map(({ digest }) => digest).filter((digest) => store.files.find(digest) === undefined);
-  const files = await BlobFiles.open(directory, clusterId, shard);
-  const wereMissing = missingOf(await ObjectStore.open(files));
-  const suspects = await damagedOf(files, files.ids);
-  // A running scribe may have deleted or moved a blob during the check, which can make the blob look damaged. So reopen
-  // the directory, and check the suspects again.
-  const now = await ObjectStore.open(await BlobFiles.open(directory, clusterId, shard));
-  // `now.unknown` lists the snapshots and bundles whose label (metadata file) is damaged.
-  const missing = missingOf(now).filter((digest) => wereMissing.includes(digest));
-  return { held: files.ids.length, damaged: [...(await damagedOf(now.files, suspects)), ...missing, ...now.unknown] };
+}
+
+async function damagedAmong(files: BlobFiles, ids: readonly BlobId[]): Promise<BlobId[]> {
+  for (const id of ids)
+    await files.verifyHeldBlocks(id).catch((error: unknown) => {
+      if (!isScriptoriumError(error) || !['CORRUPT', 'RANGE_GONE'].includes(error.code)) throw error;
+    });
+  return ids.filter((id) => files.find(id)?.isDamaged);
+}
+
+/** Returns the blobs that a label names but that have no file, the unreadable index files, and a missing snapshot. */
+function lostIn({ all, chunks, files, verified }: ObjectStore, logStart: number): string[] {
+  const named = [...all.map(({ id }) => id), ...chunks.map(({ digest }) => digest)];
+  // A scribe drops the start of its log only up to a snapshot on its own disk (R24).
+  const hasSnapshot = logStart === 0 || verified.some(({ snapshot }) => snapshot.id.index >= logStart);
+  return [
+    ...named.filter((id) => files.find(id) === undefined),
+    ...files.kept.unreadableIndexFiles,
+    ...(hasSnapshot ? [] : [`snapshot-at-${logStart}`]),
+  ];
 }
