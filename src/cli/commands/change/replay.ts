@@ -1,5 +1,6 @@
 /** `replay`: applies the log of a cluster to a state machine, to check new code before it is deployed. */
 import { basename } from 'node:path';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { historyOfOneCode } from '../../../ops/operator/archive/history.ts';
 import { archiveOfShard } from '../../../ops/operator/archive/machines.ts';
 import { withArchive } from '../../../ops/operator/archive/open.ts';
@@ -112,5 +113,10 @@ async function withHistory(
   const configuration = await newestConfiguration(contacts.scribes, contacts);
   const addresses = configuration?.scribes.map(({ address }) => address) ?? contacts.scribes;
   const unused = (why: string): void => note(`warning: only the scribes' log is replayed, not the archive: ${why}`);
-  return await withClusterHistory(contacts, addresses, use, { keyFile, progress, unused });
+  return await withClusterHistory(contacts, addresses, use, { keyFile, progress, unused }).catch((cause: unknown) => {
+    if (!isScriptoriumError(cause) || cause.code !== 'RANGE_GONE') throw cause;
+    const remedy =
+      'A busy cluster can drop old history while it is being replayed. Try again, or replay a stopped node with --dir';
+    throw new ScriptoriumError('RANGE_GONE', `${cause.message}. ${remedy}`, { cause });
+  });
 }
