@@ -111,6 +111,24 @@ export function stepProgress(): (step: string, share: number) => void {
   };
 }
 
+/** `withProgress` prints nothing for work that ends within this time. */
+const QUIET_SECONDS = 5;
+
+/** Waits for work whose progress is not known, and meanwhile shows `what` and for how long the work has run. */
+export async function withProgress<Result>(what: string, work: Promise<Result>, line = runProgress()): Promise<Result> {
+  let seconds = 0;
+  const timer = setInterval(() => {
+    seconds += 1;
+    if (seconds >= QUIET_SECONDS) line.update(`${what}: ${seconds} s so far`);
+  }, 1000);
+  try {
+    return await work;
+  } finally {
+    clearInterval(timer);
+    if (seconds >= QUIET_SECONDS) line.end();
+  }
+}
+
 const FLUSH_BYTES = 64 * 1024;
 
 /**

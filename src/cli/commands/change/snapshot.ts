@@ -7,7 +7,7 @@ import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, outputPath, toggle } from '../../options/options.ts';
 import { eachShard, oneShard, readShard, readShards, someShards } from '../../options/shards.ts';
 import { clusterOptions, json } from '../../options/shared.ts';
-import { formatBytes, formatTable, note, print, printJson, stepProgress } from '../../output.ts';
+import { formatBytes, formatTable, note, print, printJson, stepProgress, withProgress } from '../../output.ts';
 
 const parent = 'snapshot';
 
@@ -24,7 +24,7 @@ const takeSnapshotCommand = defineCommand({
   },
   async run({ compact, json: asJson, ...access }) {
     return await eachShard(await readShards(access), async ({ contacts }, output) => {
-      const { snapshot, writtenBytes } = await takeMeasuredSnapshot(contacts);
+      const { snapshot, writtenBytes } = await withProgress('taking a snapshot', takeMeasuredSnapshot(contacts));
       if (compact) await compactLog(contacts, snapshot);
       const { id, machine, bytes } = snapshot;
       const written = writtenBytes === null ? '' : `, ${formatBytes(writtenBytes)} newly written`;

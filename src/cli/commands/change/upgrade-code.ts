@@ -13,7 +13,7 @@ import { readSettings, settingsOption } from '../../options/machine-settings.ts'
 import { badOption, filePath, toggle } from '../../options/options.ts';
 import { eachShard, readShards, someShards } from '../../options/shards.ts';
 import { clusterOptions, json, workers } from '../../options/shared.ts';
-import { printJson } from '../../output.ts';
+import { printJson, withProgress } from '../../output.ts';
 import { dryRun, statePath } from '../../services/typed/state.ts';
 
 const options = {
@@ -56,9 +56,13 @@ export const upgradeCode = defineCommand({
       );
     // A deploy that the state of the last shard refuses should not leave the other shards with the new code.
     if (shards.length > 1 && !replay)
-      await askEachShard(shards, async (contacts) => tryMachine(contacts, machine, await settingsFor(contacts, given)));
+      await withProgress(
+        'trying the new code in every shard',
+        askEachShard(shards, async (contacts) => tryMachine(contacts, machine, await settingsFor(contacts, given))),
+      );
     return await eachShard(shards, async ({ contacts, answer: settings }, output) => {
-      const { id, machine: name } = await upgradeMachine(contacts, machine, replay, settings);
+      const upgrading = upgradeMachine(contacts, machine, replay, settings);
+      const { id, machine: name } = await withProgress('deploying the new code', upgrading);
       if (asJson) printJson(output.named({ machine: name, snapshotIndex: id.index }));
       else
         output.print(`${name} now runs the code of ${machine}; a snapshot of its state at entry ${id.index} is stored`);

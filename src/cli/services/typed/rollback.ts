@@ -13,7 +13,7 @@ import { machineSettings, readSettings } from '../../options/machine-settings.ts
 import { filePath, text, toggle } from '../../options/options.ts';
 import { eachShard, outputOf, readShards, type ShardOutput, someShards } from '../../options/shards.ts';
 import { clusterOptions, json, machineAt, workers } from '../../options/shared.ts';
-import { note, print, printable } from '../../output.ts';
+import { note, print, printable, withProgress } from '../../output.ts';
 import { valueToJson } from './json.ts';
 
 const SHOWN_CALLS = 10;
@@ -67,7 +67,7 @@ export const rollback = defineCommand({
       return EXIT.done;
     };
     note('trying the old code on a copy of the state');
-    const shards = await planEach(chosen, Number(to), source);
+    const shards = await withProgress('planning the rollback', planEach(chosen, Number(to), source));
     for (const { label } of chosen)
       if (!shards.some((shard) => shard.label === label)) note(`${label} still has version ${to}, and stays as it is`);
     const hasLosses = shards.some(
@@ -82,7 +82,7 @@ export const rollback = defineCommand({
     return await eachShard(shards, async ({ label, contacts, answer: { plan, isDone } }, output) => {
       if (isDone || dryRun) return show(output, plan, isDone);
       note(describe(label === null ? 'rolling back' : `rolling back ${label}`, plan));
-      return show(output, await carryOut(contacts, plan, source), true);
+      return show(output, await withProgress('rolling back', carryOut(contacts, plan, source)), true);
     });
   },
 });

@@ -10,7 +10,7 @@ import { defineCommand, EXIT } from '../../command.ts';
 import { integer, text } from '../../options/options.ts';
 import { type ShardOutput, shardContacts } from '../../options/shards.ts';
 import { json } from '../../options/shared.ts';
-import { note, print, printable } from '../../output.ts';
+import { note, print, printable, withProgress } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
 import { valueToJson } from './json.ts';
 
@@ -62,7 +62,8 @@ export async function dryRun(
   { machine, path, asJson, settings }: DryRunRequest,
   output: ShardOutput,
 ): Promise<number> {
-  const { refusal: why, ...answers } = await dryRunMachine(contacts, machine, stateQuery({ path }), settings);
+  const running = dryRunMachine(contacts, machine, stateQuery({ path }), settings);
+  const { refusal: why, ...answers } = await withProgress('trying the new code on a copy of the state', running);
   const refusal = why && aimedAt(output.label ?? undefined, why);
   const pages = { before: pageIn(answers.before), after: pageIn(answers.after) };
   if (asJson) print(valueToJson(output.named({ ...pages, refusal })));
