@@ -19,6 +19,11 @@ const node = await startNode({
 });
 
 const app = new Hono();
+// During a stop, a keep-alive connection must end with its request. Otherwise the stop would wait for that connection.
+app.use(async (c, next) => {
+  await next();
+  if (!server.listening) c.header('connection', 'close');
+});
 app.use(bodyLimit({ maxSize: 65_536, onError: (c) => c.json({ error: 'the body is too large' }, 413) }));
 
 for (const name of ['add', 'take'] as const) {
