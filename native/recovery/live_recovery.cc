@@ -51,9 +51,9 @@ Result<Recovered> RecoverLive(FileSystem& files, const std::string& directory, c
     const Result<std::vector<uint64_t>> numbers = ListSegmentNumbers(files, directory);
     if (!numbers.ok()) return numbers.status();
     const uint64_t oldest = numbers.value().empty() ? 0 : numbers.value().front();
-    // Freeing a segment can cause any error, so an error counts only if two attempts in a row end with it. That
-    // suffices if the error names a place in a segment, because the second attempt would not have read a freed segment.
-    // Any other error counts only if no segment was freed during the second attempt.
+    // Freeing a segment can cause any error, so an error counts only if two attempts in a row end with it. If both name
+    // the same file, the second attempt has still found that file, so freeing it was not the cause of the first error.
+    // An error that names no file counts only if no segment was freed during the second attempt.
     const bool is_repeated = status.message() == previous_failure.message();
     if (is_repeated && (!status.file().empty() || oldest == previous_oldest)) return status;
     previous_failure = status;

@@ -128,7 +128,7 @@ export class HistoryOnScribes implements StoredHistory {
     // After a restore, the scribes' copy has the old cluster's signature, until the leader has stored the code again.
     const program = await this.#known.runningProgram?.(hash);
     const signed = program != null && 'text' in program ? signBundle(access, program) : null;
-    // A restore would refuse to read a larger bundle.
+    // A bundle above the size limit counts as missing and is not archived, because a restore could not read it.
     return signed !== null && signed.bytes.length <= MAX_BUNDLE_BYTES ? signed : null;
   }
 

@@ -344,8 +344,8 @@ async function startServers({ fleet, progress }: Work, host: Host): Promise<void
 /** Makes the host's new scribe a voter in place of the lost one. The new scribe has been started as a non-voter. */
 async function replaceScribe({ fleet, progress }: Work, host: Host): Promise<void> {
   const [{ id, address }] = fleet.serversOn(host);
-  // `members replace` can wait too, but then refuses a scribe that turns out to be a member already. That is the case
-  // when `fleet up --replace` is repeated, which must succeed.
+  // If `fleet up --replace` is repeated, the scribe is a member already. `members replace` accepts that only if the
+  // scribe answers at once: after a wait, it assumes that the lost scribe has come back, and refuses. So wait here.
   await ask(host, 'answers', { address });
   const args = ['members', 'replace', '--cluster', 'cluster.json', '--id', id, '--non-voter', address];
   const finished = await host.scriptorium(args, { onLine: (line) => progress(host, line) });
