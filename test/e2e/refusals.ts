@@ -20,9 +20,9 @@ export async function assertRefused(
   const said = `${args.join(' ')} ended with ${code} and said: ${stdout}${stderr}`;
   assert.equal(code, expected.exit, said);
   const lines = stderr.trimEnd().split('\n');
-  // A server may log JSON lines before the error.
+  // Before the error, a server may log JSON lines, and a command that takes long shows its progress.
   assert.ok(
-    lines.slice(0, -1).every((line) => line.startsWith('{')),
+    lines.slice(0, -1).every((line) => line.startsWith('{') || /: \d+ s so far$/.test(line)),
     said,
   );
   assert.ok(lines.at(-1)?.startsWith(`scriptorium: ${expected.code}: `), said);
