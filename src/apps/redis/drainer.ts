@@ -35,6 +35,8 @@ export class Drainer {
   readonly #control: Pick<Control, 'retry'>;
   readonly #failed: (error: unknown) => void;
   readonly #next = new Set<Draining>();
+  /** The connections that were added since `#letServerRead` last began. The server may not have read their requests. */
+  readonly #latecomers = new Set<Draining>();
   #isRunning = false;
   #isPaused = false;
 
@@ -46,6 +48,7 @@ export class Drainer {
   /** Starts draining a connection. The connection must send no further requests. */
   add(connection: Draining): void {
     this.#next.add(connection);
+    this.#latecomers.add(connection);
     // Pause writes immediately. Otherwise another client's write could complete this connection's blocked command.
     // If this connection's client has left, that command's reply would be lost.
     if (connection.mayBeWoken) this.#pause();
@@ -54,6 +57,7 @@ export class Drainer {
 
   delete(connection: Draining): void {
     this.#next.delete(connection);
+    this.#latecomers.delete(connection);
   }
 
   async #run(): Promise<void> {
@@ -80,11 +84,14 @@ export class Drainer {
    */
   async #pass(): Promise<void> {
     const wasPaused = this.#isPaused;
-    await this.#roundTrip();
-    await this.#roundTrip(); // the server accepts a new connection in one turn, and reads it in the next
+    await this.#letServerRead();
     // While writes are paused, end only connections with `mayBeWoken`. The other connections must wait until writes are
     // allowed, because the pause may be holding back their own last writes.
-    const watched = [...this.#next].filter(({ mayBeWoken }) => mayBeWoken === wasPaused);
+    const chosen = [...this.#next].filter(({ mayBeWoken }) => mayBeWoken === wasPaused);
+    // A connection that was added meanwhile can look quiet only because its reply has not begun. So give the server time
+    // to read its requests too. A connection that is added, or added again, even later waits for the next pass.
+    if (chosen.some((connection) => this.#latecomers.has(connection))) await this.#letServerRead();
+    const watched = chosen.filter((connection) => this.#next.has(connection) && !this.#latecomers.has(connection));
     const before = watched.map(({ progress }) => progress);
     await this.#roundTrip();
     if (this.#isPaused !== wasPaused) return;
@@ -94,6 +101,13 @@ export class Drainer {
       this.#next.delete(connection);
       if (progress !== null) connection.endRequests();
     }
+  }
+
+  /** Resolves when the server has read the requests of all connections that were added before this call. */
+  async #letServerRead(): Promise<void> {
+    this.#latecomers.clear();
+    await this.#roundTrip();
+    await this.#roundTrip(); // the server accepts a new connection in one turn, and reads it in the next
   }
 
   #pause(): void {
