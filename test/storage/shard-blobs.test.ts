@@ -49,6 +49,11 @@ test('shards keep blobs with the same id apart, and verification reads all shard
   assert.deepEqual(await verifyBlobs(directory, CLUSTER), { held: 2, damaged: ['12/7'], notFound: 0 });
 });
 
+test('verification reports the missing snapshot of a shard whose whole folder is gone', async () => {
+  const { damaged } = await verifyBlobs(temporaryDirectory(), CLUSTER, new Map([[3, 50]]));
+  assert.deepEqual(damaged, ['3/snapshot-at-50']);
+});
+
 test('verification reports an unreadable index file, and counts the data blobs that it cannot find', async () => {
   const { directory, shards } = await sharedSegment();
   await shards[0].retain({ index: 60, through: 60, live: [60], open: [] });

@@ -1,6 +1,6 @@
 /** Tests the logs of named machines on three real scribes. The whole-system simulation adds crashes and full disks. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -12,6 +12,7 @@ import { deleteMachine } from '../../../src/ops/operator/control/machines.ts';
 import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
 import { inspectDirectory } from '../../../src/storage/journal.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { runHere, succeedHere } from '../../cli/in-process.ts';
 import { createRig } from '../../harness/cluster.ts';
 import { UWS_DOES_NOT_LOAD } from '../../net/links/uws-skip.ts';
 
@@ -99,8 +100,21 @@ test('three scribes keep a log for each shard', async (context) => {
     assert.deepEqual(alarms(), []);
   });
 
+  await context.test('`verify --dir` reports a fault in the folder of a shard', async () => {
+    const label = `${'0'.repeat(64)}.label`;
+    writeFileSync(join(folderOf(1), label), 'rot');
+    const { code, stdout } = await runHere('verify', '--dir', rig.pathOf('s0'));
+    assert.equal(code, 5);
+    assert.match(stdout, /damaged or missing: 1\/0{64}$/m);
+    rmSync(join(folderOf(1), label));
+  });
+
   await context.test('a deleted machine leaves no files, and its successor begins with new logs', async () => {
-    assert.equal(existsSync(folderOf(1)), true);
+    const leftovers = rig.pathOf('leftovers');
+    cpSync(folderOf(1), leftovers, {
+      recursive: true,
+      filter: (path) => path === folderOf(1) || path.endsWith('.label'),
+    });
     await deleteMachine(contacts, 'seats');
     await everywhere('the deletion', ({ shards }) => shards === undefined);
     await until('the removal of the files', async () => !existsSync(folderOf(1)) || undefined);
@@ -108,7 +122,8 @@ test('three scribes keep a log for each shard', async (context) => {
     const { logs } = await inspectDirectory(rig.pathOf('s0'));
     assert.equal(logs.filter(({ sublog }) => sublog === 1).length, 0, 'the offline tools know that it is deleted');
     // A crash may come between the deletion of the log and the removal of the files.
-    mkdirSync(folderOf(1));
+    cpSync(leftovers, folderOf(1), { recursive: true });
+    await succeedHere('verify', '--dir', rig.pathOf('s0'));
     assert.equal((await startScribe(0)).status().shards, undefined);
     await until('the removal of the leftovers', async () => !existsSync(folderOf(1)) || undefined);
     const { firstShard } = await rig.createMachine('seats-2');

@@ -5,6 +5,7 @@
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { BlobDisk, BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../../storage/blobs/object-store.ts';
+import { inspectDirectory } from '../../../storage/journal-tools.ts';
 import type { BlobId } from '../../../wire/blob.ts';
 
 export interface VerifiedBlobs {
@@ -31,15 +32,34 @@ export async function verifyBlobs(
   clusterId: string,
   logStarts: ReadonlyMap<number, number> = new Map(),
 ): Promise<VerifiedBlobs> {
-  const all: VerifiedBlobs = { held: 0, damaged: [], notFound: 0 };
-  for (const shard of await new BlobDisk(directory, clusterId).shards()) {
+  // A shard that has a log but no folder must be checked too, because it may have lost its snapshot with the folder.
+  const shards = new Set([...(await new BlobDisk(directory, clusterId).shards()), ...logStarts.keys()]);
+  const results = new Map<number, VerifiedBlobs>();
+  for (const shard of shards) {
     const open = async (): Promise<ObjectStore> => ObjectStore.open(await BlobFiles.open(directory, clusterId, shard));
-    const { held, damaged, notFound } = await verifyShard(open, logStarts.get(shard) ?? 0);
+    results.set(shard, await verifyShard(open, logStarts.get(shard) ?? 0));
+  }
+  const faulty = [...results].flatMap(([shard, { damaged }]) => (shard !== 0 && damaged.length > 0 ? shard : []));
+  for (const shard of await deletedAmong(directory, faulty)) results.delete(shard);
+
+  const all: VerifiedBlobs = { held: 0, damaged: [], notFound: 0 };
+  for (const [shard, { held, damaged, notFound }] of results) {
     all.held += held;
     all.damaged.push(...damaged.map((id) => (shard === 0 ? id : `${shard}/${id}`)));
     all.notFound += notFound;
   }
   return all;
+}
+
+/**
+ * Returns those of `shards` that were deleted. A deleted shard seems to have lost files while the scribe removes them,
+ * or if a crash has interrupted that. The scribe deletes the shard's log before its files, so the journal tells the two
+ * cases apart, provided that it is read after the files.
+ */
+async function deletedAmong(directory: string, shards: readonly number[]): Promise<number[]> {
+  if (shards.length === 0) return [];
+  const { verdict, logs } = await inspectDirectory(directory, 0);
+  return verdict === 'refused' ? [] : shards.filter((shard) => !logs.some(({ sublog }) => sublog === shard));
 }
 
 async function verifyShard(open: () => Promise<ObjectStore>, logStart: number): Promise<VerifiedBlobs> {
