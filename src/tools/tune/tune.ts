@@ -176,6 +176,13 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning' | 'de
 }
 
 /**
+ * True if the state machine threw errors, if no load meets the goal, or if a better setting was to be applied but was
+ * withheld. In each case the user has something to fix before the next tuning.
+ */
+export const hasFailed = ({ thrown, choice, applied }: TuneReport): boolean =>
+  thrown !== null || !choice.isKept || applied?.kind === 'withheld';
+
+/**
  * When each part of the tuning ends, as a share of the total duration. The comparison of the best setting with the
  * defaults takes the remaining time.
  */

@@ -23,7 +23,7 @@ import {
 import { pageOfTuning } from '../../../src/tools/tune/page.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
 import { loadsTableOf, settingsTableOf } from '../../../src/tools/tune/tables.ts';
-import { loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../../../src/tools/tune/tune.ts';
+import { hasFailed, loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../../../src/tools/tune/tune.ts';
 
 /** Returns a measured load whose median is half of `millis`, and whose other percentiles equal `millis`. */
 function point(queueDepth: number, batch: number, throughput: number, millis: number): Point {
@@ -313,6 +313,7 @@ test('the terminal, the page, the code and the settings file give the same advic
     }
     assert.equal(codeOf({ ...report, workload: 'journal' }).includes('maxBlockBytes'), isAdvised, kind);
     assert.equal(page.includes('tile warning wide'), kind.startsWith('un') || kind === 'withheld', kind);
+    assert.equal(hasFailed(report), kind === 'withheld', kind);
   }
 });
 

@@ -28,7 +28,7 @@ import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.t
 import { pageOfTuning } from '../../../tools/tune/page.ts';
 import { asOptions, type Setting, serversOf } from '../../../tools/tune/settings.ts';
 import { loadsTableOf, settingsTableOf } from '../../../tools/tune/tables.ts';
-import { type Tunable, type TuneReport, Tuning } from '../../../tools/tune/tune.ts';
+import { hasFailed, type Tunable, type TuneReport, Tuning } from '../../../tools/tune/tune.ts';
 import { describeHeadline, describeScreen, describeSentences, describeTable, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { stopSignalOfMeasurement } from '../../lifetime.ts';
@@ -302,6 +302,6 @@ export const tune = defineCommand({
     }
     if (failure !== null) throw new ScriptoriumError(failure.code, failure.message);
     if (signal.aborted) return EXIT.failed;
-    return report.thrown === null && report.choice.isKept ? EXIT.done : EXIT.foundWrong;
+    return hasFailed(report) ? EXIT.foundWrong : EXIT.done;
   },
 });
