@@ -1,12 +1,14 @@
 /** Runs `scriptorium replay` on the log of a real cluster, to compare the results of new and old code. */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
-import { temporaryDirectory } from '../harness/temporary.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
+import { succeedHere } from './in-process.ts';
 
 const COUNTER = join(import.meta.dirname, '../node/machine/machines/counter.js');
 /** A counter like COUNTER, except that it counts in floating point and refuses negative amounts. */
@@ -45,3 +47,41 @@ test('M08: replay finds the first entry for which new code gives a different res
     const found = JSON.parse(different.stdout).firstDifference;
     assert.deepEqual([found.index, found.before], [firstThrown.index, 'error: Cannot convert x to a BigInt']);
   }));
+
+/** Returns a machine that has no state but can take snapshots. Its `restore` ends by running the code `afterRestore`. */
+const stateless = (afterRestore = ''): string => `import { existsSync, writeFileSync } from 'node:fs';
+export default () => ({
+  apply() {},
+  read: () => new Uint8Array(0),
+  snapshot: () => [new Uint8Array(1)],
+  restore(pieces) {
+    for (const _ of pieces);
+    ${afterRestore}
+  },
+});`;
+
+test('replay names the remedy if the cluster drops entries before they have been replayed', async () => {
+  const signals = temporaryDirectory();
+  const [waiting, go] = [join(signals, 'waiting'), join(signals, 'go')];
+  const waitForGo = `writeFileSync(${JSON.stringify(waiting)}, '');
+    while (!existsSync(${JSON.stringify(go)})) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);`;
+  const folder = writeTree({ 'running.mjs': stateless(), 'slow.mjs': stateless(waitForGo) });
+  await Cluster.with({ scribes: 1, workers: 1, machine: join(folder, 'running.mjs') }, async (cluster) => {
+    await using client = await Client.connect({ workers: [(await cluster.leader()).address] });
+    const writeAndCompact = async (): Promise<void> => {
+      await client.propose(Buffer.from('1'));
+      await succeedHere('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
+    };
+    await writeAndCompact();
+    const replaying = scriptorium('replay', '--machine', join(folder, 'slow.mjs'), '--cluster', cluster.clusterFile);
+    try {
+      await until('the replay to begin', () => existsSync(waiting) || undefined);
+      await writeAndCompact();
+    } finally {
+      writeFileSync(go, '');
+    }
+    const { code, stderr } = await replaying;
+    assert.equal(code, 1, stderr);
+    assert.match(stderr, /RANGE_GONE: .*Try again, or replay a stopped node with --dir/);
+  });
+});
