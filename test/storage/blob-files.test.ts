@@ -20,6 +20,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { addon } from '../../src/base/addon/addon.ts';
 import { BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
+import { NewFile } from '../../src/storage/blobs/new-file.ts';
 import { ObjectStore } from '../../src/storage/blobs/object-store.ts';
 import { BLOB_BLOCK_BYTES, blocksIn, encodePieces, pieceIn, piecesOf, toggleSalt } from '../../src/wire/blob.ts';
 import { DATA_BLOB_CATALOG, NO_CATALOG } from '../../src/wire/data-blob.ts';
@@ -313,4 +314,17 @@ test('S27: an unrelated error in resizing the reserve does not hide that the dis
   const answers: boolean[] = [];
   for (code of ['IO_ERROR', 'NO_SPACE', 'IO_ERROR', null]) answers.push(await folder.reserve(4096));
   assert.deepEqual(answers, [true, false, false, true]);
+});
+
+test('a blob that is removed while its file is being renamed is not registered without a file', async (context) => {
+  const { files, path } = await stored();
+  const { finish } = NewFile.prototype;
+  let removed: Promise<void> | undefined;
+  context.mock.method(NewFile.prototype, 'finish', async function (this: NewFile, to: string) {
+    await finish.call(this, to);
+    removed = files.remove(ID);
+  });
+  await files.store(ID, piecesOf(RECORDS));
+  await removed;
+  assert.deepEqual([files.find(ID), existsSync(path)], [undefined, false]);
 });

@@ -74,6 +74,54 @@ test('verification finds damage behind a gap in a data blob', async () => {
   assert.deepEqual((await verifyBlobs(directory, CLUSTER)).damaged, [60]);
 });
 
+for (const moment of ['before', 'after'])
+  test(`a crash just ${moment} a segment is deleted leaves no false damage and no garbage`, async (context) => {
+    const { directory, disk, shards, restart, isKept } = await sharedSegment();
+    await deleteAndSweep(shards[1]);
+    const release = disk.kept.release.bind(disk.kept);
+    context.mock.method(disk.kept, 'release', async (segment: number) => {
+      if (moment === 'after') await release(segment);
+      throw new Error('crash');
+    });
+    // No catalog calls the data blob dead, as when it has moved to the archive.
+    await assert.rejects(deleteAndSweep(shards[0]), /crash/);
+    assert.deepEqual((await verifyBlobs(directory, CLUSTER)).damaged, []);
+    const { kept, folder } = await open(restart(), 0);
+    await kept.sweep();
+    assert.deepEqual([isKept(), existsSync(folder.pathOf(INDEX_FILE))], [false, false]);
+  });
+
+test('a segment is deleted even if the disk is too full to empty its index file', async (context) => {
+  const { shards, isKept } = await sharedSegment();
+  for (const files of shards) {
+    context.mock.method(files.folder, 'writeMetadata', () => Promise.reject(new Error('the disk is full')));
+    await deleteAndSweep(files);
+  }
+  assert.ok(!isKept());
+});
+
+test('verification does not take a data blob for damaged if its segments are deleted meanwhile', async (context) => {
+  const directory = temporaryDirectory();
+  const disk = new BlobDisk(directory, CLUSTER);
+  const files = await open(disk, 0);
+  const segments = [1, 2];
+  for (const segment of segments) {
+    await files.kept.hold(segment);
+    files.addRun({ dataBlob: 60, block: segment - 1, blocks: 1, index: 60 + segment, segment, position: 0 });
+  }
+  await files.kept.save();
+  // The blob has moved to the archive. Each time that it is about to be read, one more of its segments is deleted.
+  const { verifyHeldBlocks } = BlobFiles.prototype;
+  context.mock.method(BlobFiles.prototype, 'verifyHeldBlocks', function (this: BlobFiles, id: number) {
+    const segment = segments.shift()!;
+    rmSync(files.folder.pathOf(`${String(segment).padStart(16, '0')}.index`));
+    rmSync(disk.kept.pathsOf(segment)[1]);
+    return verifyHeldBlocks.call(this, id);
+  });
+  assert.deepEqual((await verifyBlobs(directory, CLUSTER)).damaged, []);
+  assert.deepEqual(segments, []);
+});
+
 test('a kept segment stays until no shard has a live value in it', async () => {
   const { shards, isKept } = await sharedSegment();
   await deleteAndSweep(shards[0]);

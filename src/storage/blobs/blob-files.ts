@@ -159,8 +159,8 @@ export class BlobFiles {
    * many more reads at once would not be faster.
    */
   readonly #reading = new Semaphore(8);
-  /** For each blob whose file is being replaced: a promise that resolves when the replacement has ended. */
-  readonly #renaming = new Map<BlobId, Promise<void>>();
+  /** For each blob whose file is being replaced or deleted: a promise that resolves when those changes have ended. */
+  readonly #changing = new Map<BlobId, Promise<void>>();
   /** The reads that have a file open. */
   readonly #runningReads = new Set<Promise<unknown>>();
   #watcher: PlaceWatcher | null = null;
@@ -203,7 +203,7 @@ export class BlobFiles {
     return pieceBytesOf(blocks);
   }
 
-  find(id: BlobId): Readonly<Pick<Copy, 'blocks' | 'isDamaged' | 'isWhole'>> | undefined {
+  find(id: BlobId): Readonly<Pick<Copy, 'blocks' | 'isDamaged' | 'isWhole' | 'ownBlocks' | 'runs'>> | undefined {
     return this.#copies.get(id);
   }
 
@@ -264,7 +264,6 @@ export class BlobFiles {
     const sums = Buffer.concat(table.splice(0));
     const blocks = sums.length / SUM_BYTES;
     const replace: Finish = async (id) => {
-      await this.#renaming.get(id);
       // If a longer, undamaged file of this blob was stored while this one was being written, keep the longer file.
       if (blocks < (this.#copies.get(id)?.isDamaged === false ? this.#copies.get(id)!.ownBlocks : 0)) return;
       await file.finish(this.#pathOf(id));
@@ -284,11 +283,19 @@ export class BlobFiles {
       toggleSalt(sums, id, 0, this.folder.clusterId);
       await file.write(sums);
       await file.write(this.folder.framed());
-      const replaced = replace(id);
-      const ended = replaced.catch(() => {});
-      this.#renaming.set(id, ended);
-      await replaced.finally(() => this.#renaming.get(id) === ended && this.#renaming.delete(id));
+      await this.#inTurn(id, () => replace(id));
     }, blocks);
+  }
+
+  /**
+   * Runs a change of a blob's file after the earlier changes of that file, or at once if there are none. If a deletion
+   * overlapped with a replacement, the blob could stay registered without a file, and would then look damaged.
+   */
+  async #inTurn(id: BlobId, change: () => Promise<void>): Promise<void> {
+    const changed = this.#changing.get(id)?.then(change) ?? change();
+    const ended = changed.catch(() => {});
+    this.#changing.set(id, ended);
+    await changed.finally(() => this.#changing.get(id) === ended && this.#changing.delete(id));
   }
 
   /**
@@ -375,12 +382,14 @@ export class BlobFiles {
     for (const id of this.ids) if (typeof id === 'number' && shouldRemove(id)) await this.remove(id);
   }
 
-  async remove(id: BlobId): Promise<void> {
-    this.kept.drop(this.#copies.get(id)?.runs ?? []);
-    this.#copies.delete(id);
-    this.#reportPlaces(id);
-    await this.#open.close(this.#pathOf(id));
-    await this.folder.remove(blobFileName(id));
+  remove(id: BlobId): Promise<void> {
+    return this.#inTurn(id, async () => {
+      this.kept.drop(this.#copies.get(id)?.runs ?? []);
+      this.#copies.delete(id);
+      this.#reportPlaces(id);
+      await this.#open.close(this.#pathOf(id));
+      await this.folder.remove(blobFileName(id));
+    });
   }
 
   /**
@@ -473,7 +482,7 @@ export class BlobFiles {
     try {
       return await read(copy);
     } catch (cause) {
-      await this.#renaming.get(id);
+      await this.#changing.get(id);
       if (copy !== this.#copyOf(id)) return await this.#notingDamage(id, read);
       if (!DAMAGE.includes(codeOf(cause))) throw cannotRead(describeBlob(id), cause);
       const why = `${describeBlob(id)} is damaged: ${(cause as Error).message}`;

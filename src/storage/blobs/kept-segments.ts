@@ -5,7 +5,8 @@
  * 1. `hold` creates an empty file `kept-N.log`. When the journal no longer needs the segment, it sees that file, and
  *    renames the segment to `kept-N.log` instead of reusing it. The segment thus replaces the empty file.
  * 2. `save` writes the file `N.index`, which lists the values in the segment. Until then, only the log has that list.
- * 3. `sweep` deletes the index file once none of the values is needed any more, and then the segment.
+ * 3. Once none of the values is needed any more, `sweep` empties the index file, deletes the segment, and then deletes
+ *    the index file.
  *
  * All shards write to the same journal, so a segment can hold the values of several shards. No shard can therefore
  * decide alone that a segment may go. Each shard has a `ShardSegments`, which knows that shard's values and writes its
@@ -370,6 +371,7 @@ export class ShardSegments {
         const isKept = (await this.#disk.measure(number)) > 0;
         lacksIndex ||= isKept && !segment.isSaved;
       } else if (!this.#unknown.has(number)) {
+        await this.#emptyIndex(number);
         this.#segments.delete(number);
         await this.#disk.release(number);
         await this.folder.remove(indexFileOf(number));
@@ -378,6 +380,17 @@ export class ShardSegments {
     // The journal moves a quiet shard's entries out of old segments, long before that shard saves its index files.
     // After a restart, every shard would have to claim such a segment.
     if (lacksIndex && this.#disk.isShared) await this.save();
+  }
+
+  /**
+   * Empties the index file of a segment that is about to be deleted. The file may list data blobs that have moved to the
+   * archive. Without their segment, those would look damaged to a tool, or after a crash. Deleting the file first would
+   * not do, because a scribe without peers never deletes a segment that has no index file.
+   */
+  async #emptyIndex(segment: number): Promise<void> {
+    const name = indexFileOf(segment);
+    // A failed write must not keep the segment, because deleting the segment may be what frees a full disk.
+    if ((await this.folder.sizeOf(name)) !== null) await this.folder.writeMetadata(name, INDEX, []).catch(() => {});
   }
 
   /**

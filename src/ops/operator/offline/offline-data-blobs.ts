@@ -24,7 +24,8 @@ export interface VerifiedBlobs {
 }
 
 /**
- * Reads every blob of every shard. The scribe may be running.
+ * Reads every blob of every shard. The scribe may be running. The half-removed files of a deleted shard are left out
+ * of the result.
  * @param logStarts - For each shard, the index up to which its log was dropped, as read before this call.
  */
 export async function verifyBlobs(
@@ -52,9 +53,9 @@ export async function verifyBlobs(
 }
 
 /**
- * Returns those of `shards` that were deleted. A deleted shard seems to have lost files while the scribe removes them,
- * or if a crash has interrupted that. The scribe deletes the shard's log before its files, so the journal tells the two
- * cases apart, provided that it is read after the files.
+ * Returns those of `shards` that were deleted, and whose missing files are therefore no fault. A scribe deletes a
+ * shard's log before its files. So call this after reading the files: a shard that has no log by then was deleted. If
+ * the journal cannot be read, no shard counts as deleted.
  */
 async function deletedAmong(directory: string, shards: readonly number[]): Promise<number[]> {
   if (shards.length === 0) return [];
@@ -68,17 +69,29 @@ async function verifyShard(open: () => Promise<ObjectStore>, logStart: number): 
   // A running scribe may have added, deleted or moved a file during the check, which can make a blob look damaged or
   // missing. So read the folder again, and report only the faults that are still there.
   const now = await open();
+  const failedAgain = await damagedAmong(now.files, suspects);
+  // A data blob can lie in several segments, which the scribe deletes one by one. So even the second read can fail
+  // without damage.
+  const after = failedAgain.length > 0 ? await open() : now;
+  const damaged = failedAgain.filter((id) => hasStayed(id, now.files, after.files));
   const wereLost = lostIn(before, logStart);
   const lost = lostIn(now, logStart).filter((name) => wereLost.includes(name));
   return {
     held: before.files.ids.length,
     // `now.unknown` lists the snapshots and bundles whose label (metadata file) is damaged.
-    damaged: [...(await damagedAmong(now.files, suspects)), ...lost, ...now.unknown],
+    damaged: [...damaged, ...lost, ...now.unknown],
     notFound: now.files.catalog.live.filter((id) => {
       const copy = now.files.find(id);
       return copy === undefined || !(copy.isWhole || copy.isDamaged);
     }).length,
   };
+}
+
+/** True if `later` still lists every file in which `earlier` has found a part of the blob. */
+function hasStayed(id: BlobId, earlier: BlobFiles, later: BlobFiles): boolean {
+  const [was, is] = [earlier.find(id)!, later.find(id)];
+  const segments = new Set(is?.runs.map(({ segment }) => segment));
+  return is?.ownBlocks === was.ownBlocks && was.runs.every(({ segment }) => segments.has(segment));
 }
 
 async function damagedAmong(files: BlobFiles, ids: readonly BlobId[]): Promise<BlobId[]> {
