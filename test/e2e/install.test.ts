@@ -62,29 +62,21 @@ test('the project of `scriptorium new` does what its README says', async (contex
   });
   await walkThrough('examples/starter/README.md', project, basePort, (script) => script, env);
 
-  await context.test(
-    'a stop answers the request in flight, and then closes its keep-alive connection',
-    async (context) => {
-      const [port] = await freePorts(1);
-      const url = `http://127.0.0.1:${port}`;
-      const copy = new Application(context, project, port!, [process.execPath, 'dist/server.js'], { PORT: port });
-      await copy.start().ask();
-      // "100 Continue" shows that the server has begun the request. Its body is held back until the stop has begun.
-      const agent = new Agent({ keepAlive: true });
-      const inFlight = request(`${url}/add`, { method: 'POST', agent, headers: { expect: '100-continue' } });
-      await once(inFlight, 'continue');
-      const ended = copy.end('SIGTERM');
-      await until('the port to close', () =>
-        fetch(url).then(
-          () => undefined,
-          () => true,
-        ),
-      );
-      const [response] = await once(inFlight.end('{"item":"quill","count":1}'), 'response');
-      assert.deepEqual([response.resume().statusCode, response.headers.connection], [200, 'close']);
-      await ended;
-    },
-  );
+  await context.test('a stop answers the request in flight with `connection: close`', async (context) => {
+    const [port] = await freePorts(1);
+    const url = `http://127.0.0.1:${port}`;
+    const copy = new Application(context, project, port!, [process.execPath, 'dist/server.js'], { PORT: port });
+    await copy.start().ask();
+    // "100 Continue" shows that the server has begun the request. Its body is held back until the stop has begun.
+    const agent = new Agent({ keepAlive: true });
+    const inFlight = request(`${url}/add`, { method: 'POST', agent, headers: { expect: '100-continue' } });
+    await once(inFlight, 'continue');
+    const ended = copy.end('SIGTERM');
+    await until('the port to close', async () => (await fetch(url).catch(() => null)) === null || undefined);
+    const [response] = await once(inFlight.end('{"item":"quill","count":1}'), 'response');
+    assert.deepEqual([response.resume().statusCode, response.headers.connection], [200, 'close']);
+    await ended;
+  });
 });
 
 test("the manual's commands make a project from the tarball, test it, and measure its coverage", () => {

@@ -4,6 +4,7 @@ import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { compactLog } from '../../../src/net/rpc/snapshots.ts';
 import { scribeStatus } from '../../../src/net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
@@ -100,16 +101,23 @@ test('three scribes keep a log for each shard', async (context) => {
     assert.deepEqual(alarms(), []);
   });
 
-  await context.test('`verify --dir` reports a fault in the folder of a shard', async () => {
-    const label = `${'0'.repeat(64)}.label`;
-    writeFileSync(join(folderOf(1), label), 'rot');
-    const { code, stdout } = await runHere('verify', '--dir', rig.pathOf('s0'));
+  await context.test('`verify --dir` reports a shard that has lost its folder, and with it its snapshot', async () => {
+    const shard = { ...contacts, shard: 1 };
+    await compactLog(shard, await takeSnapshot(shard));
+    await until('the log to be dropped', async () => {
+      return (await scribeStatus(rig.scribes[0]!.address, shard))?.logStart.index || undefined;
+    });
+    await rig.scribes[0]!.stop();
+    const copy = rig.pathOf('copy');
+    cpSync(rig.pathOf('s0'), copy, { recursive: true, filter: (path) => path !== folderOf(1) });
+    await startScribe(0);
+    const { code, stdout } = await runHere('verify', '--dir', copy);
     assert.equal(code, 5);
-    assert.match(stdout, /damaged or missing: 1\/0{64}$/m);
-    rmSync(join(folderOf(1), label));
+    assert.match(stdout, /damaged or missing: 1\/snapshot-at-\d+$/m);
   });
 
   await context.test('a deleted machine leaves no files, and its successor begins with new logs', async () => {
+    // Labels without their blobs look like damage, unless `verify` knows that their shard was deleted.
     const leftovers = rig.pathOf('leftovers');
     cpSync(folderOf(1), leftovers, {
       recursive: true,

@@ -279,6 +279,12 @@ test('the table of loads marks the choice, and the loads that miss the target', 
   ]);
 });
 
+test('a tuning has failed if no load meets the target, or if the state machine threw', () => {
+  assert.equal(hasFailed(reportFor('p99<3ms')), false);
+  assert.equal(hasFailed(reportFor('p99<1us')), true);
+  assert.equal(hasFailed({ ...reportFor('p99<3ms'), thrown: '1 command threw an error' }), true);
+});
+
 test('the terminal, the page, the code and the settings file give the same advice for every verdict', () => {
   const patterns = {
     unmeasured: /were compared with others/,
