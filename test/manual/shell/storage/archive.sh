@@ -18,12 +18,12 @@ stop a # A node archives its last entries before it stops.
 prints 'is whole' block guides/back-up-and-restore 'export ARCHIVE'
 block reference/errors 'verify s3://backups/orders --archive-key'
 block guides/back-up-and-restore 'replay'
-block guides/back-up-and-restore 'b=10.0.0.2'
+block guides/back-up-and-restore 'b=10.0.0.2' "s/2026\S+/$before_mistake/"
 rm -r restored
 
 block guides/back-up-and-restore '--until' "s/2026\S+/$before_mistake --hold/"
 block guides/back-up-and-restore 'shop.old'
-block guides/back-up-and-restore 'mv restored'
+block guides/back-up-and-restore 'mv -T restored'
 unset ARCHIVE
 start a node dist/server.js
 healthy
