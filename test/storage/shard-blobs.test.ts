@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { ScriptoriumError } from '../../src/base/errors.ts';
 import { verifyBlobs } from '../../src/ops/operator/offline/offline-data-blobs.ts';
 import { BlobDisk, BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
 import { victimsOfShards } from '../../src/storage/blobs/segment-victims.ts';
@@ -91,14 +92,20 @@ for (const moment of ['before', 'after'])
     assert.deepEqual([isKept(), existsSync(folder.pathOf(INDEX_FILE))], [false, false]);
   });
 
-test('a segment is deleted even if the disk is too full to empty its index file', async (context) => {
-  const { shards, isKept } = await sharedSegment();
-  for (const files of shards) {
-    context.mock.method(files.folder, 'writeMetadata', () => Promise.reject(new Error('the disk is full')));
-    await deleteAndSweep(files);
-  }
-  assert.ok(!isKept());
-});
+for (const [method, code] of [
+  ['newFile', 'NO_SPACE'],
+  ['sizeOf', 'IO_ERROR'],
+] as const)
+  test(`a segment is deleted and the reserve stays, if emptying the index file fails with ${code}`, async (context) => {
+    const { shards, isKept } = await sharedSegment();
+    for (const files of shards) {
+      await files.folder.reserve(BLOB_BLOCK_BYTES);
+      context.mock.method(files.folder, method, () => Promise.reject(new ScriptoriumError(code, 'the disk fails')));
+      await deleteAndSweep(files);
+      assert.equal(files.folder.reservedBytes, BLOB_BLOCK_BYTES);
+    }
+    assert.ok(!isKept());
+  });
 
 test('verification does not take a data blob for damaged if its segments are deleted meanwhile', async (context) => {
   const directory = temporaryDirectory();

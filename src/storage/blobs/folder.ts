@@ -197,6 +197,17 @@ export class BlobFolder {
   }
 
   /**
+   * Replaces a metadata file if it exists, for a change that may be left out. It therefore never rejects, and does not
+   * give up the reserve on a full disk.
+   */
+  async tryToReplaceMetadata<Value>(name: string, codec: Codec<Value>, value: Value): Promise<void> {
+    const replace = async (): Promise<void> => {
+      if ((await this.sizeOf(name)) !== null) await this.#writeTwice(name, this.framed(codec.encode(value)));
+    };
+    await this.#changing.run(1, replace).catch(() => {});
+  }
+
+  /**
    * Reads a metadata file. Resolves with null if the file is absent, is damaged in both copies, or belongs to another
    * cluster. Rejects with UNSUPPORTED_FORMAT if a different version of Scriptorium wrote it.
    */

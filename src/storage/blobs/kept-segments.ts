@@ -386,11 +386,11 @@ export class ShardSegments {
    * Empties the index file of a segment that is about to be deleted. The file may list data blobs that have moved to the
    * archive. Without their segment, those would look damaged to a tool, or after a crash. Deleting the file first would
    * not do, because a scribe without peers never deletes a segment that has no index file.
+   *
+   * If the write fails, the segment is deleted all the same, because that may be what frees a full disk.
    */
-  async #emptyIndex(segment: number): Promise<void> {
-    const name = indexFileOf(segment);
-    // A failed write must not keep the segment, because deleting the segment may be what frees a full disk.
-    if ((await this.folder.sizeOf(name)) !== null) await this.folder.writeMetadata(name, INDEX, []).catch(() => {});
+  #emptyIndex(segment: number): Promise<void> {
+    return this.folder.tryToReplaceMetadata(indexFileOf(segment), INDEX, []);
   }
 
   /**

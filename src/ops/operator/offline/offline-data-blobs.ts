@@ -55,7 +55,7 @@ export async function verifyBlobs(
 /**
  * Returns those of `shards` that were deleted, and whose missing files are therefore no fault. A scribe deletes a
  * shard's log before its files. So call this after reading the files: a shard that has no log by then was deleted. If
- * the journal cannot be read, no shard counts as deleted.
+ * the journal is too damaged to open, no shard counts as deleted.
  */
 async function deletedAmong(directory: string, shards: readonly number[]): Promise<number[]> {
   if (shards.length === 0) return [];
