@@ -29,8 +29,13 @@ export const defaultOf = ({ defaults }: TuneReport, option: Setting['option']): 
   String(defaults[option] ?? 'adaptive');
 
 /** Explains the chosen number of calls in flight, by comparing it with fewer and with twice as many. */
-function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): string {
+function whyThisManyCalls({ choice: { point }, goal, points, abRun, applied }: TuneReport): string {
   const alike = points.filter(({ batch }) => batch === point.batch);
+  // A better setting can be reported with twice the depth that the defaults need. The figures below would argue for half.
+  const half = alike.find(({ queueDepth }) => 2 * queueDepth === point.queueDepth);
+  const hasBetterSetting = ['behind', 'kept', 'stored'].includes(applied?.kind ?? abRun?.verdict.kind ?? '');
+  if (hasBetterSetting && half !== undefined && half.throughput >= (1 - WORTH) * point.throughput)
+    return `Queue depth ${formatCount(point.queueDepth)}: the better setting was measured at this depth. Without that setting, ${depthInWords(half.queueDepth)} is enough.`;
   // On a noisy host, half the depth may do worse than a quarter, and would overstate what the chosen depth gains.
   const [lower] = alike
     .filter(({ queueDepth }) => queueDepth < point.queueDepth)

@@ -10,7 +10,7 @@ import { until } from '../../../src/tools/cluster/until.ts';
 import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
 import type { Reading } from '../../../src/tools/load/utilization.ts';
-import { codeOf } from '../../../src/tools/tune/describe.ts';
+import { codeOf, reasonsOf } from '../../../src/tools/tune/describe.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import {
   chooseLoad,
@@ -277,6 +277,15 @@ test('the table of loads marks the choice, and the loads that miss the target', 
     ['1', '64', '39,000', '2.00 ms', '1,000', '← best'],
     ['64', '32', '105,000', '24.0 ms', '1,000', 'misses the target'],
   ]);
+});
+
+test('the report says so if only a better setting needs the reported queue depth', () => {
+  const report = reportFor('p99<5ms', SINGLE);
+  const verdict = { kind: 'behind', ratio: { median: 1.2, min: 1.1, max: 1.3 } } as const;
+  const abRun = { setting: { option: 'maxBlockBytes', value: 65_536 }, verdict } as const;
+  const doubled = { ...report, abRun, choice: { ...report.choice, point: SINGLE[3]! } };
+  assert.match(reasonsOf(doubled)[0]!, /^Queue depth 128: .*Without that setting, queue depth 64 is enough/);
+  assert.doesNotMatch(reasonsOf({ ...report, abRun })[0]!, /is enough/);
 });
 
 test('a tuning has failed if no load meets the target, or if the state machine threw', () => {
