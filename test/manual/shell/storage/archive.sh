@@ -16,6 +16,8 @@ prints take block guides/back-up-and-restore 'entries.mjs'
 eventually prints 'is whole' block guides/back-up-and-restore 'verify --archive-key'
 stop a # A node archives its last entries before it stops.
 prints 'is whole' block guides/back-up-and-restore 'export BACKUP'
+export BACKUP=$ARCHIVE # The block above ran in a subshell.
+block guides/archive 'verify "$ARCHIVE"'
 block reference/errors 'verify s3://backups/orders --archive-key'
 block guides/back-up-and-restore 'replay'
 block guides/back-up-and-restore 'b=10.0.0.2' "s/2026\S+/$before_mistake/"
