@@ -53,13 +53,17 @@ async function commandsFor(args: readonly string[], environment: NodeJS.ProcessE
   }
 }
 
+/** Prepares a process whose only work is to run one command. */
+export function prepareProcess(): void {
+  watchOutput();
+  setTimeout(allowHeapGrowth, STARTING_MILLIS).unref();
+}
+
 /**
  * Runs the command in `args`, and resolves with the exit code. Errors are printed on standard error. Any error other
  * than a `ScriptoriumError` is a bug, and is printed with its stack. Rejects only if a module cannot be loaded.
  */
 export async function runCommandLine(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<number> {
-  watchOutput();
-  setTimeout(allowHeapGrowth, STARTING_MILLIS).unref();
   const commands = await commandsFor(args, environment);
   try {
     const parsed = parseCommandLine(commands, args, environment);
@@ -67,7 +71,7 @@ export async function runCommandLine(args: readonly string[], environment: NodeJ
       print(parsed.text);
       return parsed.exitCode;
     }
-    if (typeof parsed.settings.shard === 'string') aimNotesAt(parsed.settings.shard);
+    aimNotesAt(typeof parsed.settings.shard === 'string' ? parsed.settings.shard : undefined);
     if (parsed.command.isServer === true) printWithoutWaiting();
     return await parsed.command.run(parsed.settings);
   } catch (error) {

@@ -12,7 +12,8 @@ function remedyFor(error: unknown): string | null {
 }
 
 try {
-  const { runCommandLine } = await import('./command-line.ts');
+  const { prepareProcess, runCommandLine } = await import('./command-line.ts');
+  prepareProcess();
   process.exitCode = await runCommandLine(process.argv.slice(2), process.env);
 } catch (error) {
   const remedy = remedyFor(error);

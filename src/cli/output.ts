@@ -52,8 +52,8 @@ export const printJson = (value: unknown): void => print(JSON.stringify(value));
 
 let notedShard: string | undefined;
 
-/** Gives `--shard label` to the commands that all later notes recommend. */
-export function aimNotesAt(label: string): void {
+/** Gives `--shard label` to the commands that all later notes recommend. Undefined gives them no shard. */
+export function aimNotesAt(label: string | undefined): void {
   notedShard = label;
 }
 
