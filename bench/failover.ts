@@ -3,8 +3,8 @@
  * with default settings.
  */
 import { Cluster } from '../src/tools/cluster/cluster.ts';
-import { describeGaps, FROZEN, KILLED, writeGaps } from '../test/e2e/write-gap.ts';
 import { roundsAsked } from './rounds.ts';
+import { describeGaps, FROZEN, KILLED, writeGaps } from './write-gap.ts';
 
 const rounds = roundsAsked(20);
 for (const loss of [KILLED, FROZEN])

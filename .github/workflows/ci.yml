@@ -46,6 +46,9 @@ jobs:
       volumes: ["/dev:/dev", "scratch:/tmp"]
     steps:
       - uses: actions/checkout@v7
+        with:
+          # The test of a rolling upgrade builds an earlier commit.
+          fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
       # The checkout belongs to the runner's user. Git would refuse it to root.
       - run: chown -R root:root .

@@ -2,7 +2,7 @@
 # Builds the fuzz targets with clang, and runs each for a number of seconds. Usage: run.sh [seconds [name…]]
 #
 # Fuzzing starts from the inputs in native/fuzz/corpus, and saves new inputs in build/fuzz/corpus. An input that fails
-# is saved in build/fuzz. With BUILD_ONLY=1, the targets are built but not run.
+# is saved in build/fuzz. SEED chooses the mutations (default 1). With BUILD_ONLY=1, the targets are built but not run.
 set -eu
 cd "$(dirname "$0")/../.."
 seconds=${1:-10}
@@ -21,7 +21,7 @@ native/test/programs.sh fuzz "$built" "$targets" clang++ $flags -fsanitize=fuzze
 for target in $targets; do
   name=$(basename "$target" .cc)
   mkdir -p "$out/corpus/$name"
-  "$built/$name" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=1024 -max_len=4096 -verbosity=0 \
+  "$built/$name" -seed="${SEED:-1}" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=1024 -max_len=4096 -verbosity=0 \
     -print_final_stats=1 -artifact_prefix="$out/$name-" "$out/corpus/$name" "native/fuzz/corpus/$name" \
     2>"$out/$name.log" || { cat "$out/$name.log"; echo "not ok - $name"; exit 1; }
   echo "ok - $name: $(sed -n 's/^stat::number_of_executed_units: *//p' "$out/$name.log") inputs"

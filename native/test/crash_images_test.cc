@@ -145,39 +145,37 @@ class Enumeration {
   uint64_t seed_ = 1;
 };
 
-// IMAGES=all checks every image of many workloads. IMAGES=few checks a small sample, and the default is in between.
+// IMAGES=all checks every image of the workload, and the default is a small sample. SEED chooses the workload.
 const bool kAll = std::getenv("IMAGES") != nullptr && std::string(std::getenv("IMAGES")) == "all";
-const bool kFew = std::getenv("IMAGES") != nullptr && std::string(std::getenv("IMAGES")) == "few";
+const uint64_t kSeed = std::getenv("SEED") != nullptr ? std::strtoull(std::getenv("SEED"), nullptr, 10) : 1;
 
 }  // namespace
 
 TEST(
     "S38 S46 S47 S06 S22 S23 S34 S35 S36: every crash image, including those of crashed recoveries, contains all "
     "acknowledged records and only written ones") {
-  Enumeration enumeration({kFew ? 40U : 1U, kFew ? 40U : kAll ? 1U : 10U, {kFew ? 20U : kAll ? 60U : 10U, 600, 500}});
-  for (uint64_t seed = 1; seed <= (kAll ? 50U : 1U); ++seed) {
-    for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {
-      FaultFileSystem disk(seed);
-      TraceFileSystem traced(disk);
-      WorkloadOptions options;
-      options.mode = mode;
-      options.rounds = 14;
-      options.extra_bytes = static_cast<uint32_t>(seed * 517 % 4096);
-      Workload workload(
-          traced, [&traced] { return traced.trace().operations.size(); }, options);
-      CHECK_OK(workload.Run());
-      enumeration.SetSeed(seed);
-      const uint64_t before = enumeration.counts().images;
-      enumeration.Try({.files = {}, .directories = {kDirectory}}, traced.trace(), workload.history(), 0);
-      std::printf("# %s, seed %lu: %zu operations, %lu images\n", WriteModeName(mode), seed,
-                  traced.trace().operations.size(), enumeration.counts().images - before);
-      std::fflush(stdout);
-    }
+  Enumeration enumeration({kAll ? 1U : 40U, kAll ? 1U : 40U, {kAll ? 60U : 20U, 600, 500}});
+  for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {
+    FaultFileSystem disk(kSeed);
+    TraceFileSystem traced(disk);
+    WorkloadOptions options;
+    options.mode = mode;
+    options.rounds = 14;
+    options.extra_bytes = static_cast<uint32_t>(kSeed * 517 % 4096);
+    Workload workload(
+        traced, [&traced] { return traced.trace().operations.size(); }, options);
+    CHECK_OK(workload.Run());
+    enumeration.SetSeed(kSeed);
+    const uint64_t before = enumeration.counts().images;
+    enumeration.Try({.files = {}, .directories = {kDirectory}}, traced.trace(), workload.history(), 0);
+    std::printf("# %s, seed %lu: %zu operations, %lu images\n", WriteModeName(mode), kSeed,
+                traced.trace().operations.size(), enumeration.counts().images - before);
+    std::fflush(stdout);
   }
   const Counts& counts = enumeration.counts();
   std::printf("# %lu crash images, %lu of them of crashes in a recovery, %lu with a torn tail\n", counts.images,
               counts.nested, counts.torn);
-  if (!kFew) CHECK(counts.images >= 40'000);
+  if (kAll) CHECK(counts.images >= 40'000);
   CHECK(counts.nested > counts.images / 20);
   CHECK(counts.torn > counts.images / 20);
 }

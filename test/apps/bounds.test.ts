@@ -34,7 +34,6 @@ import { Sessions } from '../../src/node/machine/sessions.ts';
 import { BoundsWatch } from '../../src/node/worker/health/bounds-watch.ts';
 import type { RunningWorker } from '../../src/node/worker/running-worker.ts';
 import { ROOT } from '../harness/root.ts';
-import { budget } from '../harness/tier.ts';
 import { LocalLogs } from './logs/local-logs.ts';
 import { Counter } from './typed/keys/counter.ts';
 import { till } from './typed/rollback/till.ts';
@@ -293,9 +292,9 @@ const CASES: Readonly<Record<string, Case>> = {
     },
   },
   'waiting-retries': {
-    used: budget(70_000, 700_000),
+    used: 70_000,
     fullest: 'group mail of jobs',
-    isTooLarge: budget(true, false),
+    isTooLarge: true,
     fill(used) {
       const logs = new Table();
       logs.failJobs('few', 3);

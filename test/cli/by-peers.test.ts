@@ -47,10 +47,7 @@ async function increment(options: Parameters<typeof Client.connect>[0]): Promise
 /** Pauses, and then returns what a command prints. Returns no text if the command fails, as it may without a leader. */
 async function poll(...args: readonly string[]): Promise<string> {
   await pause(POLL_PAUSE_MILLIS);
-  return await runHere(...args).then(
-    ({ stdout }) => stdout,
-    () => '',
-  );
+  return (await runHere(...args)).stdout;
 }
 
 /** Waits until the cluster has `count` sound members and no change is under way. Returns their ids. */
@@ -167,8 +164,20 @@ test('scribes with certificates from `certificate` form a cluster, and a spare w
   const peers = ['--peers', scribes.join()];
   const named = [...peers, '--tls', join(home, 'tls')];
   const start = (id: string, address: string, ...more: string[]) =>
-    serve(context, 'scribe', '--dir', join(home, id), '--advertise', address, ...peers, ...SMALL, ...more);
-  const spares = ['--spares', spare, '--replace-after-seconds', '5'];
+    serve(
+      context,
+      'scribe',
+      '--dir',
+      join(home, id),
+      '--advertise',
+      address,
+      '--zone',
+      `zone-${id}`,
+      ...peers,
+      ...SMALL,
+      ...more,
+    );
+  const spares = ['--spares', spare, '--replace-after-seconds', '5', '--zone', 'zone-a', '--leader-zone', 'zone-a'];
   const [, , c] = await Promise.all([
     ...ids.map((id, at) => start(id, scribes[at]!)),
     start('d', spare, '--spare'),
@@ -176,7 +185,9 @@ test('scribes with certificates from `certificate` form a cluster, and a spare w
   ]);
   const shows = (text: RegExp) =>
     until(`${text}`, async () => text.test(await poll('status', ...named)) || undefined, LONG.deadlineMillis);
-  await shows(/spare d at \S+: ready/);
+  await shows(/spare d at \S+ in zone zone-d: ready/);
+  const [{ zone, leaderZone }] = JSON.parse(await poll('status', '--json', ...named)).workers;
+  assert.deepEqual([zone, leaderZone], ['zone-a', 'zone-a']);
   assert.deepEqual(await untilMembers(named, 3), ids);
   await c!.killHard();
   await shows(/spare d replaces scribe c/);

@@ -25,6 +25,16 @@ export const programsIn = (document: string): string[] =>
 export const movePorts = (text: string, basePort: number): string =>
   text.replace(/\b71(\d\d)\b/g, (_, offset) => String(basePort + Number(offset)));
 
+/** The documents do not retry their calls, so a stall of the test's host must not cause an election. */
+export const PATIENT_ELECTION_MILLIS = 2000;
+
+/** Moves the ports of a document's code, and gives each node that has the default election timeout a longer one. */
+export const forTestHost = (text: string, basePort: number): string =>
+  movePorts(text, basePort).replaceAll(
+    /startNode\(\{(?![^;]*electionTimeoutMillis)/g,
+    `$& electionTimeoutMillis: ${PATIENT_ELECTION_MILLIS},`,
+  );
+
 /** Returns the arguments of each `scriptorium` command in a shell script. */
 export const commandLinesIn = (script: string): string[][] =>
   [...script.replaceAll('\\\n', ' ').matchAll(COMMAND_LINE)].map(([, line]) =>
@@ -96,8 +106,12 @@ export async function walkThrough(
   const steps = stepsIn(document).map(({ file, text }) =>
     file === null ? text : `cat > ${file} <<'END'\n${text}END\n`,
   );
-  const script = adapt(movePorts(steps.join(''), basePort));
-  const env = { ...environment, SCRIPTORIUM_DEV_BASE_PORT: String(basePort) };
+  const script = adapt(forTestHost(steps.join(''), basePort));
+  const env = {
+    ...environment,
+    SCRIPTORIUM_DEV_BASE_PORT: String(basePort),
+    SCRIPTORIUM_DEV_ELECTION_TIMEOUT_MILLIS: String(PATIENT_ELECTION_MILLIS),
+  };
   const shell = spawn('sh', ['-e', '-c', `exec 2>&1\n${script}`], {
     cwd: folder,
     env,

@@ -9,6 +9,7 @@ import { missing } from '../harness/missing.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { linkPackage, walkThrough } from './document-programs.ts';
+import { runHere } from './in-process.ts';
 import { type DevCluster, startDev } from './program.ts';
 
 const ONE_LOG_WORKER = ['--worker-count', '1', '--machine', 'scriptorium/logs'];
@@ -57,7 +58,7 @@ test('the example page shows each message once, also across reloads', NEEDS_BROW
 
 test('dev --http-tokens admits only requests with a token', async () => {
   const file = join(folder, 'tokens.json');
-  const token = (await scriptorium('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
+  const token = (await runHere('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
   const directory = join(folder, 'guarded');
   const refused = await scriptorium('dev', '--dir', directory, '--http-tokens', file);
   assert.match(refused.stderr, /it needs --machine scriptorium\/logs/);

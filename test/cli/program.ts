@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { type Finished, scriptorium } from '../../src/tools/cluster/command.ts';
-import type { LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 
 /** Starts the command and leaves it running; its standard output is piped. */
@@ -24,10 +23,6 @@ export async function succeed(...args: readonly string[]): Promise<string> {
   assert.equal(code, 0, `${args.join(' ')}: ${stdout}${stderr}`);
   return stdout;
 }
-
-/** Runs the command on a cluster, where it must succeed. Returns its standard output. */
-export const operate = ({ clusterFile }: LocalCluster, ...args: readonly string[]): Promise<string> =>
-  succeed(...args, '--cluster', clusterFile);
 
 /** Runs the command, and sends it SIGINT when a line of its standard error matches `begun`. */
 export async function interrupted(begun: RegExp, ...args: readonly string[]): Promise<Finished> {

@@ -13,12 +13,11 @@ import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { compareLogs } from '../../src/ops/operator/control/compare-logs.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { type LocalCluster, startLocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { Acknowledgements } from '../../src/tools/load/readback.ts';
 import { keyValueWorkload } from '../../src/tools/load/workload.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { operate } from './program.ts';
+import { operate, runHere } from './in-process.ts';
 
 const ENTRIES = 200;
 
@@ -129,7 +128,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
     cluster.process('b').kill('SIGKILL');
     await cluster.process('b').exited;
     assert.equal(await found(indexes.map((index, sequence) => [index, sequence])), 0);
-    const { code, stdout } = await scriptorium('verify', '--cluster', cluster.clusterFile);
+    const { code, stdout } = await runHere('verify', '--cluster', cluster.clusterFile);
     assert.equal(code, 5);
     assert.match(stdout, /NOT sound/);
   });
@@ -137,7 +136,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   test('verify exits with 4 when no scribe answers', async () => {
     cluster.process('a').kill('SIGKILL');
     await cluster.process('a').exited;
-    const nobody = await scriptorium('verify', '--cluster', cluster.clusterFile);
+    const nobody = await runHere('verify', '--cluster', cluster.clusterFile);
     assert.equal(nobody.code, 4, 'nothing was compared, so nothing was found wrong');
     assert.match(
       nobody.stderr,

@@ -10,11 +10,9 @@ import { before, describe, test } from 'node:test';
 import { repairDirectory } from '../../src/journal.ts';
 import { ScribeNode } from '../../src/node/scribe/node.ts';
 import { type InspectReport, inspectDirectory } from '../../src/storage/journal.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { freshJournal, makeBatch, TestJournal } from '../storage/temporary.ts';
-import { runHere } from './in-process.ts';
-import { succeed } from './program.ts';
+import { runHere, succeedHere } from './in-process.ts';
 
 const BATCHES = 5;
 const ENTRY_BYTES = 1000;
@@ -85,7 +83,7 @@ describe('repair', () => {
   const repair = async (
     directory: string,
     ...flags: readonly string[]
-  ): Promise<{ output: RepairOutput; code: number }> => {
+  ): Promise<{ output: RepairOutput; code: number | null }> => {
     const { stdout, code } = await runHere('repair', '--json', '--dir', directory, ...flags);
     return { output: JSON.parse(stdout), code };
   };
@@ -97,7 +95,7 @@ describe('repair', () => {
   };
 
   test('a healthy directory needs no repair', async () => {
-    const stdout = await succeed('repair', '--dir', healthy);
+    const stdout = await succeedHere('repair', '--dir', healthy);
     assert.match(stdout, /^verdict +clean\nto do +nothing: the directory opens as it is\n$/);
   });
 
@@ -137,13 +135,13 @@ describe('repair', () => {
       }
     });
     await context.test('the table shows the flags for the cut and the entries that it loses', async () => {
-      const table = await scriptorium('repair', '--dir', directory);
+      const table = await runHere('repair', '--dir', directory);
       assert.match(table.stdout, new RegExp(`cut +only on demand: --cut ${place} --apply\n`));
       assert.match(table.stdout, /loses .*entries 5 to 5 of sublog 0/);
     });
     await context.test('repair refuses a cut at another place', async () => {
       const elsewhere = `${SEGMENT}:${last.offset + 4096}`;
-      const wrong = await scriptorium('repair', '--dir', directory, '--apply', '--cut', elsewhere);
+      const wrong = await runHere('repair', '--dir', directory, '--apply', '--cut', elsewhere);
       assert.equal(wrong.code, 2);
       assert.match(wrong.stderr, /^scriptorium: BAD_OPTION: --cut: [^\n]+\n$/);
     });
@@ -191,7 +189,7 @@ describe('repair', () => {
   test('S41: repair refuses a directory that another process has open', async () => {
     const directory = damaged(() => {});
     const { journal } = await TestJournal.open(directory);
-    const { code, stderr } = await scriptorium('repair', '--apply', '--dir', directory);
+    const { code, stderr } = await runHere('repair', '--apply', '--dir', directory);
     assert.equal(code, 3);
     assert.match(stderr, /^scriptorium: LOCKED: [^\n]+\n$/);
     await journal.close();

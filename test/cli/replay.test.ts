@@ -5,10 +5,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
-import { succeedHere } from './in-process.ts';
+import { runHere, succeedHere } from './in-process.ts';
 
 const COUNTER = join(import.meta.dirname, '../node/machine/machines/counter.js');
 /** A counter like COUNTER, except that it counts in floating point and refuses negative amounts. */
@@ -33,7 +32,7 @@ test('M08: replay finds the first entry for which new code gives a different res
           () => 0,
         ),
       );
-    const replay = (...flags: string[]) => scriptorium('replay', '--json', '--machine', ...flags);
+    const replay = (...flags: string[]) => runHere('replay', '--json', '--machine', ...flags);
 
     const same = await replay(COUNTER, '--baseline', COUNTER, '--cluster', cluster.clusterFile);
     assert.equal(same.code, 0, same.stderr);
@@ -73,7 +72,7 @@ test('replay names the remedy if the cluster drops entries before they have been
       await succeedHere('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
     };
     await writeAndCompact();
-    const replaying = scriptorium('replay', '--machine', join(folder, 'slow.mjs'), '--cluster', cluster.clusterFile);
+    const replaying = runHere('replay', '--machine', join(folder, 'slow.mjs'), '--cluster', cluster.clusterFile);
     try {
       await until('the replay to begin', () => existsSync(waiting) || undefined);
       await writeAndCompact();

@@ -16,11 +16,10 @@ import { ANYBODY, scribeStatus, workerStatus } from '../../src/net/rpc/status-qu
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { checkHealth } from '../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../src/ops/operator/monitor/cluster-status.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
-import { succeedHere } from './in-process.ts';
-import { firstLine, start, succeed } from './program.ts';
+import { runHere, succeedHere } from './in-process.ts';
+import { firstLine, start } from './program.ts';
 
 const PATIENCE_MILLIS = 120_000;
 const SLOW_ELECTIONS = ['--election-timeout-millis', '5000'];
@@ -68,9 +67,9 @@ test('the command line serves, shows and changes the shards of a named machine',
   const [admin = '', listen = '', other = ''] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const cluster = ['--cluster', join(home, 'data', 'cluster.json')];
   const serve = (settings: string) => ['--serve', `seats=${join(home, 'one.mjs')},${settings}`];
-  const run = (...args: string[]) => succeed(...args, ...cluster);
+  const run = (...args: string[]) => succeedHere(...args, ...cluster);
   const fail = async (...args: string[]) => {
-    const { code, stdout, stderr } = await scriptorium(...args, ...cluster);
+    const { code, stdout, stderr } = await runHere(...args, ...cluster);
     assert.notEqual(code, 0, stdout);
     return stdout + stderr;
   };
@@ -128,7 +127,7 @@ test('the command line serves, shows and changes the shards of a named machine',
   });
 
   await context.test('a note recommends a command for the same shard', async () => {
-    const { stderr } = await scriptorium('timers', 'retry', '--all', '--shard', 'seats/1', ...cluster);
+    const { stderr } = await runHere('timers', 'retry', '--all', '--shard', 'seats/1', ...cluster);
     assert.match(stderr, /run `timers failed --shard seats\/1`/);
   });
 
@@ -178,7 +177,7 @@ test("a machine that runs only on a worker which lacks shard 0's machine", async
   await context.test('has its logs found by `log` in the shards of their names', async () => {
     assert.notEqual(shardOf('a', 2), shardOf('d', 2));
     for (const name of ['a', 'd'])
-      assert.equal(await succeed('log', 'read', name, '--shard', 'logs', ...cluster), `${node}\n${apart}\n`);
+      assert.equal(await succeedHere('log', 'read', name, '--shard', 'logs', ...cluster), `${node}\n${apart}\n`);
   });
 
   await context.test('is awaited by `log` while its shards elect their leaders', async ({ mock }) => {
@@ -198,7 +197,7 @@ test("a machine that runs only on a worker which lacks shard 0's machine", async
   });
 
   await context.test('is named in the command that an error advises', async () => {
-    const { stderr } = await scriptorium('log', 'read', 'absent', '--shard', 'logs', ...cluster);
+    const { stderr } = await runHere('log', 'read', 'absent', '--shard', 'logs', ...cluster);
     assert.match(stderr, /`scriptorium log list --shard logs`/);
   });
 

@@ -14,7 +14,7 @@ import { Client } from '../../src/node/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { interrupted, operate, succeed } from './program.ts';
+import { interrupted, succeed } from './program.ts';
 
 describe('tune', () => {
   const folder = temporaryDirectory();
@@ -63,9 +63,10 @@ const machine = fileURLToPath(new URL('../tools/tune/tickets.js', import.meta.ur
 
 test('tune on a running typed machine changes no setting and prints client code that runs', () =>
   Cluster.with({ scribes: 1, workers: 1, machine }, async (cluster) => {
-    const stdout = await operate(
-      cluster,
+    const stdout = await succeed(
       'tune',
+      '--cluster',
+      cluster.clusterFile,
       '--seconds',
       '3',
       '--machine',

@@ -47,17 +47,18 @@ test('docs/reference/errors.md has an entry for each error code, with its outcom
   assert.deepEqual(entriesOf('errors.md'), expected.toSorted());
 });
 
-// A test that never runs goes stale. `.ci/run` runs every test file, and the checks below keep tests from escaping it.
+// A test that never runs goes stale. `.ci/run` gives every test file its turn, and the checks below keep tests from escaping it.
 
 const read = (...path: string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
 const SOURCES = readdirSync(join(ROOT, 'test'), { recursive: true, encoding: 'utf8' }).filter((name) =>
   name.endsWith('.ts'),
 );
 
-/** Programs that check nothing by themselves. Each runs a part of a test, for that test or for debugging. */
+/** Programs that check nothing by themselves. They run tests, or a part of one for that test or for debugging. */
 const AIDS = [
   'e2e/fleet/hosts-main.ts',
   'model/main.ts',
+  'runner/main.ts',
   'sim/main.ts',
   'sim/system/main.ts',
   'tools/bench/cost-main.ts',
@@ -72,11 +73,14 @@ test('every test file has a test', () => {
   );
 });
 
-test('the weekly workflow runs every stand-alone test program', () => {
-  const scheduled = [...read('.github/workflows/weekly.yml').matchAll(/- e2e -- (\S+)/g)];
+test('no check is a program of its own, which the runner would never start', () => {
+  assert.deepEqual(SOURCES.filter((name) => /\bmain\.ts$/.test(name)).sort(), AIDS);
+});
+
+test('every property test takes fast-check from the module that seeds it', () => {
   assert.deepEqual(
-    SOURCES.filter((name) => /\bmain\.ts$/.test(name)).sort(),
-    [...AIDS, ...scheduled.map(([, name]) => `e2e/${name}/main.ts`)].sort(),
+    SOURCES.filter((name) => /^import .* from 'fast-check'/m.test(read('test', name))),
+    ['harness/property.ts'],
   );
 });
 
@@ -86,8 +90,8 @@ test('every native test and fuzzer has a file name by which test/native finds it
       assert.ok(!name.endsWith('.cc') || name.endsWith(`_${folder}.cc`) || name === 'make_seeds.cc', name);
 });
 
-test('no test is switched off or runs only in a soak', () => {
-  const switchedOff = /\b(test|it|describe)\.(skip|todo|only)\b|\bskip(:| =) (true|[^,;}]*(soak|budget\())/i;
+test('no test is switched off', () => {
+  const switchedOff = /\b(test|it|describe)\.(skip|todo|only)\b|\bskip(:| =) true/;
   assert.deepEqual(
     SOURCES.filter((name) => switchedOff.test(read('test', name))),
     [],

@@ -5,16 +5,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kindsBetween } from '../../src/net/links/permission.ts';
-import { budget } from '../harness/tier.ts';
+import { rotation } from '../harness/rotation.ts';
 import { HostileCluster } from './hostile-cluster.ts';
 import { at, Bench, batch, sent } from './worker/bench.ts';
 
-const SEEDS = budget(150, 20_000);
+const SEEDS = 150;
 const STEPS = 3000;
 
 test('N20: no core throws in any role, whatever well-formed messages arrive and whatever a disk loses', () => {
   const forgeries = new Set<string>();
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of rotation.seeds(SEEDS)) {
     const cluster = new HostileCluster(seed);
     try {
       for (let step = 0; step < STEPS; step++) cluster.step();

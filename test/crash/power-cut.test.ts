@@ -14,15 +14,14 @@ import { DurableLog } from '../../src/journal.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { mountMemory } from '../harness/mount.ts';
-import { budget } from '../harness/tier.ts';
 import { contentOf, LogScript } from '../storage/log-script.ts';
 import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere, unmountWhenIdle } from './mounts.ts';
 import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
 const ENTRIES = 720;
-const CUTS = budget(60, 200);
-/** Overlays get fewer cuts outside of a soak, because the ext4 below them is already tested with all cuts. */
-const CUTS_BELOW_AN_OVERLAY = budget(20, CUTS);
+const CUTS = 60;
+/** Overlays get fewer cuts, because the ext4 below them is already tested with all cuts. */
+const CUTS_BELOW_AN_OVERLAY = 20;
 /** How many images are checked concurrently. */
 const WORKERS = 2;
 const MEMORY_BYTES = 2 ** 31;

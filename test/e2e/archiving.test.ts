@@ -15,8 +15,7 @@ import { committedCommands } from '../../src/ops/operator/control/committed-comm
 import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { runHere, succeedHere } from '../cli/in-process.ts';
-import { operate, succeed } from '../cli/program.ts';
+import { operate, runHere, succeedHere } from '../cli/in-process.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
@@ -28,7 +27,7 @@ import { takeSnapshotOf } from './operations.ts';
 test('an operator can turn an archive on, move it and turn it off', async (context) => {
   const path = temporaryDirectory();
   const at = (name: string): string => join(path, name);
-  await succeed('archive', 'key', at('key'));
+  await succeedHere('archive', 'key', at('key'));
   await createKeyFile(at('other-key'));
   const workerFlags = ['--archive', at('first'), '--archive-key', at('key')];
   await withCluster({ scribes: 1, workers: 1, workerFlags }, async (cluster) => {
@@ -36,7 +35,7 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
     const status = async () => (await cluster.workerStatus('w1'))!;
     await until('the archive is set', async () => archiveStats(await status())?.progress?.index || undefined);
     await context.test('`status` shows the archive that the worker was started with', async () => {
-      assert.match(await succeed('status', ...where), /archive .*first; encrypted; through entry/);
+      assert.match(await succeedHere('status', ...where), /archive .*first; encrypted; through entry/);
     });
 
     await context.test('`bench` refuses a cluster that has an archive', async () => {
@@ -44,12 +43,12 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
     });
 
     await context.test('`archive set` refuses a new key for the same URL', async () => {
-      const mixed = await scriptorium('archive', 'set', at('first'), '--archive-key', at('other-key'), ...where);
+      const mixed = await runHere('archive', 'set', at('first'), '--archive-key', at('other-key'), ...where);
       assert.match(mixed.stderr, /a new key needs a new URL/);
     });
 
     await context.test('a worker uploads nothing to an archive whose key it lacks', async () => {
-      const keyless = await scriptorium('archive', 'set', at('sealed'), '--archive-key', at('other-key'), ...where);
+      const keyless = await runHere('archive', 'set', at('sealed'), '--archive-key', at('other-key'), ...where);
       assert.equal(keyless.code, 5);
       assert.equal(existsSync(at('sealed')), false);
       assert.match((await runHere('check', ...where)).stdout, /lacks the key of the archive/);
@@ -57,17 +56,17 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
 
     await context.test('`archive set` reports a store that cannot be written', async () => {
       writeFileSync(at('file'), '');
-      const broken = await scriptorium('archive', 'set', at('file'), '--archive-key', at('key'), ...where);
+      const broken = await runHere('archive', 'set', at('file'), '--archive-key', at('key'), ...where);
       assert.match(broken.stdout, /FAILS: .*ENOTDIR/);
     });
 
     await context.test("the archive's settings in the log override the worker's flags", async () => {
       await succeedHere('snapshot', 'take', '--compact', ...where);
       assert.match(
-        await succeed('archive', 'set', at('second'), '--archive-days', '7', ...where),
+        await succeedHere('archive', 'set', at('second'), '--archive-days', '7', ...where),
         /encrypted; keeps 7/,
       );
-      assert.match((await scriptorium('check', ...where)).stdout, /started with another archive/);
+      assert.match((await runHere('check', ...where)).stdout, /started with another archive/);
       assert.match(
         await succeedHere('archive', 'set', '--archive-tiering', 'on', ...where),
         /second; encrypted; keeps 7 days; tiering/,
@@ -90,11 +89,11 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
       "`archive off` stays in force after a restart, although the worker's flags name an archive",
       async () => {
         await cluster.startWorker('w1');
-        await succeed('archive', 'off', ...where);
+        await succeedHere('archive', 'off', ...where);
         await cluster.process('w1').stop();
         await cluster.startWorker('w1');
         await client.proposeSyntheticBatch([Buffer.alloc(10)]);
-        assert.match(await succeed('status', ...where), /archive OFF, although a worker names .*first/);
+        assert.match(await succeedHere('status', ...where), /archive OFF, although a worker names .*first/);
       },
     );
   });
@@ -197,7 +196,7 @@ test('a cluster with TLS is restored across a code upgrade', async () => {
     assert.deepEqual(readdirSync(url).length, 1);
   });
   rmSync(join(folder, 'log', readdirSync(join(folder, 'log')).sort()[0]!));
-  assert.equal((await scriptorium('archive', 'verify', url, '--json')).code, 5);
+  assert.equal((await runHere('archive', 'verify', url, '--json')).code, 5);
 });
 
 test('named logs are restored from archived data blobs', async (context) => {
@@ -229,10 +228,7 @@ test('named logs are restored from archived data blobs', async (context) => {
     Cluster.with(restoring(options, url, index, '--hold'), (cluster) =>
       withLog(cluster, async (log) => {
         await log.setRetention({ maxAgeMillis: 1 });
-        assert.match(
-          (await scriptorium('check', '--cluster', cluster.clusterFile)).stdout,
-          /expiry and timers are held/,
-        );
+        assert.match((await runHere('check', '--cluster', cluster.clusterFile)).stdout, /expiry and timers are held/);
         const read: string[] = [];
         for await (const { bytes } of log.read()) read.push(Buffer.from(bytes).toString());
         assert.ok(read.length === records.length && read.every((record, at) => record === records[at]));
@@ -251,9 +247,9 @@ test('named logs are restored from archived data blobs', async (context) => {
     damage(firstDataBlob);
     const made = ['--dir', temporaryDirectory(), '--scribe', 'a=127.0.0.1:1', '--segment-mebibytes', '16'];
     const init = ['init', ...made, '--from', url, '--until', `${index}`];
-    const refused = await scriptorium(...init);
+    const refused = await runHere(...init);
     assert.ok(refused.code !== 0 && refused.stderr.includes('--without-lost-data-blobs'), refused.stderr);
-    const { code, stderr } = await scriptorium(...init, '--without-lost-data-blobs');
+    const { code, stderr } = await runHere(...init, '--without-lost-data-blobs');
     assert.equal(code, 0, stderr);
     assert.match(stderr, /log orders has records in lost data blobs, between 1 and \d+/);
   });

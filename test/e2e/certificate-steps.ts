@@ -3,7 +3,7 @@
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { operate } from '../cli/program.ts';
+import { operate } from '../cli/in-process.ts';
 import type { Writers } from './writers.ts';
 
 export const connect = (cluster: Cluster, tls?: string): Promise<Client> =>

@@ -2,8 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
-import { operate } from '../cli/program.ts';
+import { operate, runHere } from '../cli/in-process.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { changeOver, connect, replaceAuthority, untilOut } from './certificate-steps.ts';
 import { Writers } from './writers.ts';
@@ -22,7 +21,7 @@ test('N09 N10: certificates are checked, revoked and replaced while clients writ
 
     await context.test("a client's certificate does not allow an operator's command", async () => {
       const skip = ['skip', '--index', '1', '--cluster', cluster.clusterFile, '--tls', shop];
-      assert.match((await scriptorium(...skip)).stderr, /certificate of client shop does not allow skip/);
+      assert.match((await runHere(...skip)).stderr, /certificate of client shop does not allow skip/);
     });
 
     await context.test('a client is disconnected when its certificate is revoked', async () => {
@@ -39,7 +38,7 @@ test('N09 N10: certificates are checked, revoked and replaced while clients writ
       await writers.more();
       await cluster.startWorker(id);
       assert.match(
-        (await scriptorium('status', '--cluster', cluster.clusterFile)).stdout,
+        (await runHere('status', '--cluster', cluster.clusterFile)).stdout,
         /^certificates of a, b, c, w\d.*: 89 days left$/m,
       );
     });

@@ -12,7 +12,6 @@ import { freePorts } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Verdict } from '../../src/ops/operator/monitor/check.ts';
 import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { LazyDisk, noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
 import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/server-process.ts';
@@ -22,13 +21,12 @@ import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 import { connect } from './certificate-steps.ts';
 
 const SECRET = 'a-password-that-nobody-must-see';
 const DISK_MEBIBYTES = 64;
 /** Keeps a load from taking the processors from the commands that the test starts. */
-const WRITE_PAUSE_MILLIS = budget(50, 0);
+const WRITE_PAUSE_MILLIS = 50;
 
 /** Makes a copy of the program that reports an old version number. Returns the path of its main script. */
 function oldProgram(directory: string): string {
@@ -182,7 +180,7 @@ describe('check', () => {
       };
       const writing = [write(), write(), write(), write()];
       const report = join(cluster.directory, 'report.json');
-      const check = (...flags: readonly string[]) => scriptorium('check', '--cluster', cluster.clusterFile, ...flags);
+      const check = (...flags: readonly string[]) => runHere('check', '--cluster', cluster.clusterFile, ...flags);
       const nobody = `127.0.0.1:${(await freePorts(1))[0]}`;
       const [good, bad] = await Promise.all([check('--out', report), check('--workers', nobody)]);
       isOver = true;
@@ -231,7 +229,7 @@ describe('check', () => {
 // What an operator sees of an outage: a few log lines at the default level, a `status` that fails, and workers that
 // report why they are not ready.
 
-const CLIENTS = budget(10, 40);
+const CLIENTS = 10;
 /** The most lines that all processes together may log between the loss of a leader and a scribe and their return. */
 const MAX_LINES = 14;
 const DEADLINE_MILLIS = 20_000;
@@ -326,7 +324,7 @@ test('O06 P31: an operator can follow an outage in the logs, in `status` and at 
         assert.match(await ask(admin, '/readyz'), /^503 not ready: NO_QUORUM: .*only 1 of 3 scribes/);
         assert.equal(await ask(admin, '/livez'), '200 ok\n');
       }
-      const status = await scriptorium('status', '--cluster', cluster.clusterFile);
+      const status = await runHere('status', '--cluster', cluster.clusterFile);
       assert.equal(status.code, 4);
       assert.match(status.stdout, /leader none/);
       for (const { id } of cluster.workers) assert.match(status.stdout, new RegExp(`^${id} .*NO_QUORUM`, 'm'));
@@ -339,7 +337,7 @@ test('O06 P31: an operator can follow an outage in the logs, in `status` and at 
       await allReady(cluster);
       assert.deepEqual([lost.count('quorum lost'), lost.count('quorum back')], [3, 3], 'each once');
       const healed = await until('`status` to end with 0', async () => {
-        const finished = await scriptorium('status', '--cluster', cluster.clusterFile, '--json');
+        const finished = await runHere('status', '--cluster', cluster.clusterFile, '--json');
         return finished.code === 0 ? finished : undefined;
       });
       const { workers, quorum } = JSON.parse(healed.stdout) as { workers: unknown[]; quorum: boolean };

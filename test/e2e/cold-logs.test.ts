@@ -15,32 +15,29 @@ import type { WorkerStatus } from '../../src/net/status/status.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { archiveStats } from '../../src/ops/archive/service/status.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { succeed } from '../cli/program.ts';
+import { runHere, succeedHere } from '../cli/in-process.ts';
 import { formatCluster } from '../harness/formatted.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
+import { rotation } from '../harness/rotation.ts';
 import { BUCKET, noS3Server, startS3Server, useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;
-const DISK_MIB = budget(192, 256);
-/** How many times the logs would fill a disk. */
-const FILLINGS = budget(1, 4);
+const DISK_MIB = 192;
 const LOGS = 16;
 const BATCH = 16;
 const RECORD_BYTES = 16_384;
-/** Records in each log. */
-const RECORDS = BATCH * Math.ceil((FILLINGS * DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
+/** Records in each log. Together, the logs are as large as a disk. */
+const RECORDS = BATCH * Math.ceil((DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
 const TOTAL = LOGS * RECORDS * RECORD_BYTES;
 /** The defaults are for disks of many GiB: the log between two snapshots alone would be larger than these. */
 const IN_PROPORTION = [
   ...['--snapshot-log-mib', `${Math.floor(DISK_MIB / 16)}`],
   ...['--flushing', JSON.stringify({ flushBytes: 2 * MIB, flushMillis: 5000 })],
 ];
-const SCRIBES = budget(['a', 'b'], ['a', 'b', 'c']);
+const SCRIBES = ['a', 'b'];
 
 const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
 const recordOf = (log: number, index: number): Buffer => Buffer.alloc(RECORD_BYTES, `${log}:${index};`);
@@ -79,10 +76,10 @@ class Site {
     await formatCluster(directory, Object.fromEntries(scribes.map(({ id, address }) => [id, address])));
   }
 
-  init(...flags: string[]): ReturnType<typeof scriptorium> {
+  init(...flags: string[]): ReturnType<typeof runHere> {
     const { directory, scribes } = this.#layout;
     const members = scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
-    return scriptorium('init', '--dir', directory, '--segment-mebibytes', '16', ...members, ...flags);
+    return runHere('init', '--dir', directory, '--segment-mebibytes', '16', ...members, ...flags);
   }
 
   /** Starts the scribes and the first worker. */
@@ -141,7 +138,7 @@ async function fill(site: Site, archive: string): Promise<void> {
   const seconds = await write(cluster, 1, RECORDS);
   const { dataBlobBytes = 0, coldBytes = 0 } = logsStats(await settled(cluster, TOTAL))?.storage ?? {};
   const where = `${mib(dataBlobBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
-  assert.ok(coldBytes > (FILLINGS - 1) * DISK_MIB * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
+  assert.ok(coldBytes > 0, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
   console.log(`written at ${mib(TOTAL / seconds)}/s`);
   await readAll(cluster, 0, RECORDS, 'from the leader');
   await cluster.startWorker('w2');
@@ -164,10 +161,10 @@ async function restore(site: Site, from: string, archive: string): Promise<void>
   await write(cluster, RECORDS + 2, RECORDS + 4 * BATCH);
   await readAll(cluster, 0, RECORDS + 1 + 4 * BATCH, 'after the restore and more writes');
   await settled(cluster, TOTAL);
-  await succeed('archive', 'verify', archive);
+  await succeedHere('archive', 'verify', archive);
 }
 
-for (const store of budget(['folder'], ['folder', 'minio'])) {
+for (const store of rotation.shareOf(['folder', 'minio'])) {
   const skip = noLoopDisks() || (store === 'minio' && noS3Server(store));
   test(`logs larger than the scribes' disks are read and restored from an archive (${store})`, { skip }, async () => {
     const scratch = temporaryDirectory();

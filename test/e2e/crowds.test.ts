@@ -13,14 +13,13 @@ import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { budget } from '../harness/tier.ts';
 import { INCREMENT } from './writers.ts';
 
 /** Connections to each port. */
-const CROWD = budget(400, 20_000);
+const CROWD = 400;
 /** Connections to each port that send a byte every second. */
-const SLOW = budget(50, 200);
-const ANSWERS = budget(20, 500);
+const SLOW = 50;
+const ANSWERS = 20;
 const MAX_GROWTH_KIBIBYTES = 160 * 1024;
 
 const memoryOf = (pid: number): number =>
@@ -95,7 +94,7 @@ class Crowd {
 }
 
 test('N11 N12 N14: crowds of silent and slow connections neither stop a server nor lock a member out', (context) =>
-  withCluster({ scribes: budget(1, 3), workers: 2, tls: true }, async (cluster) => {
+  withCluster({ scribes: 1, workers: 2, tls: true }, async (cluster) => {
     const shop = await cluster.certify('client', 'shop');
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address), tls: shop });
     const write = async (): Promise<void> => {
@@ -140,7 +139,7 @@ const DESCRIPTORS = 256;
 const SOCKETS = 400;
 const VALUE = Buffer.alloc(900_000);
 /** Writes during each attack. They fill more than a small segment, so that files are opened meanwhile. */
-const WRITES = budget(20, 34);
+const WRITES = 20;
 
 const half: Readonly<Record<string, string>> = {
   nothing: '',
@@ -158,7 +157,7 @@ async function open(address: string, text: string): Promise<Socket> {
 }
 
 test('N12 O07: servers keep accepting clients when idle sockets outnumber their file descriptors', () =>
-  withCluster({ scribes: budget(1, 3), workers: 1, descriptors: DESCRIPTORS }, async (cluster) => {
+  withCluster({ scribes: 1, workers: 1, descriptors: DESCRIPTORS }, async (cluster) => {
     const { address, redis } = await cluster.leader();
     const ports = [...cluster.scribes.map((scribe) => scribe.address), address, redis];
     await using before = await Client.connect({ workers: [address] });

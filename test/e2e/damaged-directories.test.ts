@@ -9,17 +9,15 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { InspectReport } from '../../src/storage/journal-tools.ts';
 import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { succeed } from '../cli/program.ts';
+import { runHere, succeedHere } from '../cli/in-process.ts';
 import { startCluster } from '../harness/cluster.ts';
 import { formatCluster } from '../harness/formatted.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { budget } from '../harness/tier.ts';
 import { alter, inspect } from './inspection.ts';
 import { assertRefused, snapshot } from './refusals.ts';
 
-const WRITES = budget(25, 100);
+const WRITES = 25;
 const SECTOR_BYTES = 512;
 /** A value of this size makes a block of more than one sector. */
 const LONG_VALUE_BYTES = 6_000;
@@ -144,7 +142,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
     const file = join(directoryOf('c'), segments.find(({ number }) => number === block.segment)!.name);
     const from = block.offset + SECTOR_BYTES;
     alter(file, from, last.offset + last.blockBytes - from, (bytes) => bytes.fill(0));
-    const { report } = JSON.parse(await succeed('inspect', '--json', '--dir', directoryOf('c')));
+    const { report } = JSON.parse(await succeedHere('inspect', '--json', '--dir', directoryOf('c')));
     assert.equal(report.tail, 'torn');
     assert.ok(report.tornBytes > 0);
 
@@ -233,7 +231,7 @@ describe('a cluster with bit rot on its disks', () => {
     await checkAll();
     await cluster.process('b').killHard();
     // The corrupt block is still on the disk, but the log no longer refers to it.
-    const verified = await scriptorium('verify', '--dir', directoryOf('b'));
+    const verified = await runHere('verify', '--dir', directoryOf('b'));
     assert.match(verified.stdout, /: clean, 1 damaged blocks .*, repaired: /);
     assert.equal(verified.code, 0);
     await cluster.startScribe('b');

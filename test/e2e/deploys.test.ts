@@ -1,70 +1,19 @@
-/** Tests rolling deploys on real workers: deploys under load, and deploys that must be refused. */
+/** Tests deploys of real bundles that must be refused, or that must outlast a restart or a restore. */
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { Client } from '../../src/node/client/client.ts';
 import { bundleModule } from '../../src/node/machine/bundle.ts';
 import type { WorkerNode } from '../../src/node/worker/node.ts';
 import { exportSnapshot } from '../../src/ops/operator/archive/export.ts';
 import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { budget, Throttle } from '../harness/tier.ts';
-import { buy, deployed, LONG, release, SAVING, startCluster, text } from '../node/worker/releases.ts';
+import { buy, deployed, LONG, release, SAVING, startCluster } from '../node/worker/releases.ts';
 
-const DEPLOYS = budget(2, 30);
-const CALLERS = 8;
 const NOTHING = new Uint8Array(0);
 
 const refusalOf = (worker: WorkerNode): Promise<string> =>
   until('a refusal', () => worker.status().deploy?.refusal ?? undefined);
-
-test('rolling deploys under load fail no call, and a replay of the log gives the same state', async (context) => {
-  const cluster = await startCluster(context, { scribes: 3 });
-  const prices = [1, 1000];
-  const releases = prices.map((price) => release(price));
-  const workers = [await cluster.start(0, releases[0]!), await cluster.start(1, releases[0]!)];
-  await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
-  const answers: { index: number; owed: number }[] = [];
-  let isOver = false;
-  const throttle = new Throttle();
-  const callers = Promise.all(
-    Array.from({ length: CALLERS }, async () => {
-      while (!isOver) {
-        const { index, result } = await client.propose(NOTHING, LONG);
-        answers.push({ index, owed: Number(text(result)) });
-        await throttle.next();
-      }
-    }),
-  );
-  callers.catch(() => {}); // awaited below
-  const moreAnswers = (from = answers.length) =>
-    throttle.fullDuring(until('answers', () => answers.length > from + CALLERS || undefined));
-  try {
-    for (let deploy = 1; deploy <= DEPLOYS; deploy++) {
-      for (const number of [0, 1]) {
-        await moreAnswers();
-        workers[number] = await cluster.start(number, releases[deploy % 2]!);
-        await workers[number].read(NOTHING, LONG);
-      }
-      await throttle.fullDuring(Promise.all(workers.map(deployed)));
-    }
-    await moreAnswers();
-  } finally {
-    isOver = true;
-    await callers;
-  }
-
-  answers.sort((one, other) => one.index - other.index);
-  const paid = answers.map(({ owed }, position) => owed - (answers[position - 1]?.owed ?? 0));
-  const periods = paid.filter((price, position) => price !== paid[position - 1]);
-  const expected = Array.from({ length: DEPLOYS + 1 }, (_, deploy) => prices[deploy % 2]);
-  assert.deepEqual(periods, expected, 'each answer follows from the one before, and each deploy happened at one entry');
-  for (const worker of workers) await worker.stop();
-  const rebuilt = await cluster.start(2, release(7));
-  assert.equal(Number(text(await rebuilt.read(NOTHING, LONG))), answers.at(-1)?.owed);
-  context.diagnostic(`${answers.length} calls during ${DEPLOYS} deploys`);
-});
 
 test('a deploy is refused if the new code does not restore its own snapshot correctly', async (context) => {
   const cluster = await startCluster(context);

@@ -10,7 +10,7 @@ import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { operate } from '../cli/program.ts';
+import { operate } from '../cli/in-process.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { RedisClient } from '../harness/redis-client.ts';

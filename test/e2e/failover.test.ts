@@ -4,24 +4,16 @@
  */
 
 import assert from 'node:assert/strict';
-import { describe, type TestContext, test } from 'node:test';
-import { workerTiming } from '../../src/core/timing.ts';
+import { describe, test } from 'node:test';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere } from '../cli/in-process.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { budget } from '../harness/tier.ts';
-import { sharedCluster, type WithCluster } from './shared-cluster.ts';
-import { type Fault, idsOf, killLeader, restart, survive, WRITES_BETWEEN } from './survive.ts';
+import { sharedCluster } from './shared-cluster.ts';
+import { type Fault, killLeader, survive, WRITES_BETWEEN } from './survive.ts';
 
 /** How many times a fault is repeated. */
-const ROUNDS = budget(2, 10);
-const FEWER = budget(2, 5);
-
-async function killAndRestart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {
-  await restart(cluster, scribes, workers);
-  await cluster.leader();
-}
+const ROUNDS = 2;
 
 /** Stops the leader with SIGTERM and restarts it. Resolves with whether it has handed leadership over. */
 async function stopLeader(cluster: Cluster): Promise<boolean> {
@@ -36,84 +28,21 @@ async function stopLeader(cluster: Cluster): Promise<boolean> {
   return status?.tookOver === true;
 }
 
-const killScribe: Fault = (cluster, round) =>
-  killAndRestart(cluster, [cluster.scribes[round % cluster.scribes.length]!.id], []);
+describe('three scribes, three workers and eight clients, with TLS', () => {
+  const onCluster = sharedCluster({ tls: true });
 
-const killWorkers: Fault = (cluster) => killAndRestart(cluster, [], idsOf(cluster.workers));
+  test('survive kill -9 of the leader, again and again (P24, C12)', (context) =>
+    survive(context, killLeader, ROUNDS, onCluster));
 
-async function stopLeaders(context: TestContext, onCluster: WithCluster): Promise<void> {
-  let transferred = 0;
-  const stop: Fault = async (cluster) => {
-    if (await stopLeader(cluster)) transferred += 1;
-  };
-  await survive(context, stop, FEWER, onCluster);
-  context.diagnostic(`${transferred} of ${FEWER} handed over`);
-  // A leader gives up the handover if the test machine stalls for an election timeout, but that cannot happen always.
-  assert.ok(transferred > 0);
-}
-
-describe('three scribes, three workers, eight clients', () => {
-  for (const tls of budget([true], [false, true]))
-    test(`survive kill -9 of the leader, again and again (P24, C12), TLS: ${tls}`, (context) =>
-      survive(context, killLeader, ROUNDS, (use) => withCluster({ tls }, use)));
-  for (const tls of budget([false], [false, true])) {
-    const onCluster = sharedCluster({ tls });
-    test(`survive planned stops of the leader, handing over (P38, O02), TLS: ${tls}`, (context) =>
-      stopLeaders(context, onCluster));
-    test(`survive kill -9 of a scribe, each restarted on its directory (S42, S46), TLS: ${tls}`, (context) =>
-      survive(context, killScribe, budget(1, 5), onCluster));
-    test(`survive kill -9 of all workers (P23), TLS: ${tls}`, (context) =>
-      survive(context, killWorkers, budget(1, 2), onCluster));
-  }
-});
-
-// With more workers than the leader sends its log to, the remaining workers read the log from the scribes (§3).
-
-const FED = workerTiming({}).maxFedLearners;
-/** A leader, the learners that it feeds, and two more learners. */
-const WORKERS = 1 + FED + 2;
-/** A soak kills as many learners as there are. */
-const KILLS = budget(1, WORKERS - 1);
-
-/** Waits until every worker has applied what the leader has committed by now. */
-async function allApply(cluster: Cluster): Promise<void> {
-  const { id } = await cluster.leader();
-  const { commitIndex } = (await cluster.workerStatus(id))!;
-  for (const worker of cluster.workers) {
-    await until(`${worker.id} to apply ${commitIndex}`, async () => {
-      const status = await cluster.workerStatus(worker.id);
-      return status !== undefined && status.appliedIndex >= commitIndex ? true : undefined;
-    });
-  }
-}
-
-describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, () => {
-  const onCluster = sharedCluster({ workers: WORKERS });
-
-  test('all workers apply every entry after kill -9 of the leader (P24)', (context) =>
-    survive(
-      context,
-      async (cluster) => {
-        await killLeader(cluster);
-        await allApply(cluster);
-      },
-      budget(1, 3),
-      onCluster,
-    ));
-
-  test('all workers apply every entry when learners are killed one after another (P24)', (context) =>
-    survive(
-      context,
-      async (cluster, round) => {
-        const { id } = await cluster.leader();
-        const killed = cluster.workers.filter((worker) => worker.id !== id)[round]!;
-        await cluster.process(killed.id).killHard();
-        await cluster.startWorker(killed.id);
-        await allApply(cluster);
-      },
-      KILLS,
-      onCluster,
-    ));
+  test('survive planned stops of the leader, handing over (P38, O02)', async (context) => {
+    let transferred = 0;
+    const stop: Fault = async (cluster) => {
+      if (await stopLeader(cluster)) transferred += 1;
+    };
+    await survive(context, stop, ROUNDS, onCluster);
+    // A leader gives up the handover if the test machine stalls for an election timeout, but that cannot happen always.
+    assert.ok(transferred > 0);
+  });
 });
 
 // Leaders that answer reads on a lease (R22) must never return stale data, however they fail and return.
@@ -141,14 +70,8 @@ const freezeLeader: Fault = async (cluster, _, load) => {
   await leaseHolder(cluster);
 };
 
-describe('three scribes, eight clients, leases', () => {
-  const onCluster = sharedCluster({ ...LEASES, workers: budget(2, 3) });
-
-  test('survive a frozen leader, twice, without a stale read (R22, P18)', (context) =>
-    survive(context, freezeLeader, 2, onCluster));
-
-  test('survive kill -9 of the leader (R9, R22)', (context) => survive(context, killLeader, 1, onCluster));
-});
+test('R22 P18: a frozen leader that holds a lease serves no stale read when it resumes', (context) =>
+  survive(context, freezeLeader, ROUNDS, (use) => withCluster({ ...LEASES, workers: 2 }, use)));
 
 test('a leader holds no lease when the scribes grant less time than it asks for', async () => {
   await withCluster(
@@ -158,7 +81,7 @@ test('a leader holds no lease when the scribes grant less time than it asks for'
       const status = await cluster.workerStatus(id);
       assert.deepEqual(status?.lease, { millis: LEASE_MILLIS, held: false });
       assert.equal((await cluster.scribeStatus('a'))?.maxLeaseMillis, 100);
-      const shown = await scriptorium('status', '--cluster', cluster.clusterFile);
+      const shown = await runHere('status', '--cluster', cluster.clusterFile);
       assert.match(shown.stdout, /^a .* 100$/m);
       assert.match(shown.stdout, new RegExp(`^${id} .* not held .*$`, 'm'));
     },

@@ -9,10 +9,9 @@ import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { missing } from '../harness/missing.ts';
-import { budget } from '../harness/tier.ts';
 
 const OUTSTANDING = 1000;
-const ENTRIES = budget(20_000, 50_000);
+const ENTRIES = 20_000;
 const CALLS = 'fdatasync,fsync,pwrite64,pwritev2,pwritev,io_uring_enter';
 /** Matches a system call that makes one block durable, in any write mode. An io_uring gets one write at a time. */
 const DURABLE = /\b(fdatasync\(|fsync\(|pwritev2\(.*RWF_DSYNC|io_uring_enter\(\d+, 1,)/;

@@ -1,7 +1,7 @@
 /**
  * Installs the npm package into an empty folder, with its dependencies from the registry and no compiler on the PATH,
- * and runs the tutorial, the starter project and the counter example. The variable TARBALL names a package to test
- * instead of this checkout.
+ * and uses it. The walk-throughs take turns, because each installs more packages and starts a cluster many times. The
+ * variable TARBALL names a package to test instead of this checkout.
  */
 
 import assert from 'node:assert/strict';
@@ -10,25 +10,26 @@ import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
-import { before, describe, test } from 'node:test';
+import { before, describe, type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { freePorts, reservePortBlock } from '../../src/net/free-ports.ts';
 import { Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { movePorts, walkThrough } from '../cli/document-programs.ts';
+import { forTestHost, movePorts, walkThrough } from '../cli/document-programs.ts';
 import { Application } from '../harness/application.ts';
 import { ROOT } from '../harness/root.ts';
+import { rotation } from '../harness/rotation.ts';
 import { useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 import { blockOn } from '../manual/shell/blocks.ts';
-import { outputOf, packageToTry, pathWithoutCompiler } from './packed.ts';
+import { packageToTry, pathWithoutCompiler } from './packed.ts';
 
 const scratch = temporaryDirectory();
-/** The tutorial installs the package here. */
-const folder = join(scratch, 'empty');
+/** The package is installed here, without any other. */
+const alone = join(scratch, 'alone');
+const program = join(alone, 'node_modules', '.bin', 'scriptorium');
 const tarball = packageToTry(scratch);
 const PATH = pathWithoutCompiler(join(scratch, 'bin'));
 // Without NODE_TEST_CONTEXT, a document's own `node --test` runs its tests and reports their failures.
@@ -42,20 +43,28 @@ const env = {
 
 const withTarball = (script: string): string => script.replaceAll(/\.\/scriptorium-\S+\.tgz/g, `"${tarball}"`);
 
-test('the tutorial does what it says with the installed package', async () => {
-  mkdirSync(folder);
-  await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);
+before(() => {
+  const flags = ['--prefix', alone, '--silent'];
+  execFileSync('npm', ['install', ...flags, tarball], { cwd: scratch, env, stdio: 'inherit' });
 });
 
-test('the project of `scriptorium new` does what its README says', async (context) => {
+async function followTutorial(): Promise<void> {
+  const folder = join(scratch, 'empty');
+  mkdirSync(folder);
+  await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);
+}
+
+async function useStarter(context: TestContext): Promise<void> {
   const project = join(scratch, 'my service');
-  const create = () => runCommand(join(folder, 'node_modules/.bin/scriptorium'), 'new', project);
+  const create = () => runCommand(program, 'new', project);
   const { code, stderr } = await create();
   assert.equal(code, 0, stderr);
   const basePort = await reservePortBlock();
   const launcher = join(project, 'cluster.ts');
   const edited = movePorts(readFileSync(launcher, 'utf8'), basePort);
   writeFileSync(launcher, edited);
+  const server = join(project, 'server.ts');
+  writeFileSync(server, forTestHost(readFileSync(server, 'utf8'), basePort));
   await context.test('a second `new` overwrites nothing', async () => {
     assert.match((await create()).stderr, /NOT_EMPTY/);
     assert.equal(readFileSync(launcher, 'utf8'), edited);
@@ -77,9 +86,9 @@ test('the project of `scriptorium new` does what its README says', async (contex
     assert.deepEqual([response.resume().statusCode, response.headers.connection], [200, 'close']);
     await ended;
   });
-});
+}
 
-test("the manual's commands make a project from the tarball, test it, and measure its coverage", () => {
+function measureCoverage(): void {
   const runIn = (cwd: string, block: string): string =>
     execFileSync('sh', ['-ec', withTarball(block)], { cwd, env: { ...env, NO_COLOR: '1' }, encoding: 'utf8' });
   runIn(scratch, blockOn('install', 'scriptorium new'));
@@ -94,18 +103,17 @@ test("the manual's commands make a project from the tarball, test it, and measur
     ['node:test', blockOn('guides/testing', '--experimental-test-coverage'), /machine\.ts +\|/],
     ['vitest', blockOn('guides/testing', 'vitest run'), /Coverage report from v8/],
   ] as const;
-  // Outside a soak, apps/testing/runners.test.ts covers vitest, without installing it once more.
-  for (const [runner, block, report] of runners.slice(0, budget(1, 2))) {
+  for (const [runner, block, report] of runners) {
     writeFileSync(tests, readFileSync(tests, 'utf8').replace('node:test', runner));
     assert.match(runIn(project, block), report);
   }
-});
+}
 
-test('three copies of the counter example lose no write through kills, a lost disk and a rolling restart', async (context) => {
-  cpSync(join(ROOT, 'dist/examples/counter'), join(folder, 'counter'), { recursive: true });
+async function runCounters(context: TestContext): Promise<void> {
+  cpSync(join(ROOT, 'dist/examples/counter'), join(alone, 'counter'), { recursive: true });
   // Bundling must work without the optional peer dependencies. Only an installed package lacks them.
   await build({
-    entryPoints: [join(folder, 'counter/server.js')],
+    entryPoints: [join(alone, 'counter/server.js')],
     bundle: true,
     platform: 'node',
     format: 'esm',
@@ -115,7 +123,7 @@ test('three copies of the counter example lose no write through kills, a lost di
   const peers = ports.splice(3).map((port) => `127.0.0.1:${port}`);
   const copies = ports.map((port, at) => {
     const command = [process.execPath, 'counter/server.js', String(port), `counter-${at}`, peers[at]!, ...peers];
-    return new Application(context, folder, port, command, { SECRET: '0123456789abcdef'.repeat(4) });
+    return new Application(context, alone, port, command, { SECRET: '0123456789abcdef'.repeat(4) });
   });
   const [first, second, third] = copies as [Application, Application, Application];
   let count = 0;
@@ -130,9 +138,9 @@ test('three copies of the counter example lose no write through kills, a lost di
   for (const copy of copies) copy.start();
   for (const copy of copies) await add(copy);
   // The counter handles no signal, so a rolling restart kills each copy. The third copy is killed after this loop.
-  for (const copy of budget([first, second], [...copies, first, second])) {
+  for (const copy of [first, second]) {
     await copy.end(copy === first ? 'SIGTERM' : 'SIGKILL');
-    await add(copy === third ? first : third);
+    await add(third);
     await add(copy.start());
   }
 
@@ -140,21 +148,22 @@ test('three copies of the counter example lose no write through kills, a lost di
   await third.end('SIGKILL');
   await add(first);
   await Promise.all([first.end('SIGKILL'), second.end('SIGKILL')]);
-  rmSync(join(folder, 'counter-0'), { recursive: true });
+  rmSync(join(alone, 'counter-0'), { recursive: true });
   for (const { status } of await Promise.all([first.start().ask(), third.start().ask()])) assert.equal(status, 503);
   second.start();
   for (const copy of copies) await add(copy);
-});
+}
+
+const WALK_THROUGHS: Readonly<Record<string, (context: TestContext) => Promise<void> | void>> = {
+  'the tutorial does what it says with the installed package': followTutorial,
+  'the project of `scriptorium new` does what its README says': useStarter,
+  "the manual's commands make a project from the tarball, test it, and measure its coverage": measureCoverage,
+  'three copies of the counter example lose no write through kills, a lost disk and a rolling restart': runCounters,
+};
+for (const [name, run] of rotation.shareOf(Object.entries(WALK_THROUGHS), ([name]) => name)) test(name, run);
 
 describe('the package without its optional peer dependencies', () => {
-  const alone = join(scratch, 'alone');
-  const modules = join(alone, 'node_modules');
-  const program = join(modules, '.bin', 'scriptorium');
   const REMEDY = /npm install @aws-sdk\/client-s3/;
-
-  before(
-    () => void outputOf('npm', 'install', '--prefix', alone, '--silent', '--no-audit', '--prefer-offline', tarball),
-  );
 
   test('has type declarations that compile', async () => {
     const entries = ['', '/journal', '/machine', '/logs', '/service', '/testing'];

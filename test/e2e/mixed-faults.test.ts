@@ -1,6 +1,6 @@
 /**
  * Injects faults that `scriptorium stress` does not have: a full disk, crowds of idle connections and a deleted lock
- * file, with kills of all servers in between. After every round, the history is checked and the scribes' logs are
+ * file, with kills of all servers in between. Then the history is checked and the scribes' logs are
  * compared. At the end, every process must exit cleanly on SIGTERM.
  */
 
@@ -9,22 +9,19 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { runHere } from '../cli/in-process.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { budget, SOAK_MINUTES } from '../harness/tier.ts';
+import { rotation } from '../harness/rotation.ts';
 import { assertRefused } from './refusals.ts';
 import { eightClients, idsOf, restart, WRITES_BETWEEN } from './survive.ts';
 
-/** Random faults in each round, after every fault has been injected once. */
-const RANDOM_FAULTS = budget(0, 8);
-/** A soak needs room for the log of a whole day. */
-const DISK_MEBIBYTES = budget(512, 32 * 1024);
+const DISK_MEBIBYTES = 512;
 
 type Fault = (cluster: Cluster, random: Random, disk: LoopDisk) => Promise<void>;
 
@@ -61,39 +58,33 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 };
 
 /** Injects faults under load. Then checks the clients' history, and compares the scribes' logs. */
-async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, seed: number): Promise<void> {
+async function injectFaults(cluster: Cluster, disk: LoopDisk, seed: number): Promise<void> {
   const random = new Random(seed);
-  const names = Object.keys(FAULTS);
-  const done = [...names, ...Array.from({ length: RANDOM_FAULTS }, () => random.pick(names))];
   using load = eightClients(cluster, seed, `${seed}:`);
   load.start();
-  for (const name of done) {
-    await FAULTS[name]!(cluster, random, disk);
+  for (const fault of Object.values(FAULTS)) {
+    await fault(cluster, random, disk);
     await load.moreWrites(WRITES_BETWEEN);
     load.nextKeySet();
     await load.moreWrites(WRITES_BETWEEN);
   }
   const { verdict, report } = checkHistory(await load.finish());
-  assert.equal(verdict, 'valid', `seed ${seed}, ${done.join(', ')}\n${report}`);
+  assert.equal(verdict, 'valid', report);
   await until('the logs to be alike', async () => {
-    return (await scriptorium('verify', '--cluster', cluster.clusterFile)).code === 0 ? true : undefined;
+    return (await runHere('verify', '--cluster', cluster.clusterFile)).code === 0 ? true : undefined;
   });
-  context.diagnostic(`seed ${seed}: ${done.join(', ')}`);
 }
 
 test('a cluster under mixed faults loses no acknowledged write, and still stops cleanly (P23, P24, O02)', {
   skip: noLoopDisks(),
-}, async (context) => {
-  const end = Date.now() + (SOAK_MINUTES / 4) * 60_000;
-  const cluster = await createCluster({ workers: budget(2, 3), format: SMALL_SEGMENTS });
+}, async () => {
+  const cluster = await createCluster({ workers: 2, format: SMALL_SEGMENTS });
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), DISK_MEBIBYTES);
   try {
     await cluster.formatIn('c', join(disk.path, 'c'));
     await cluster.startAll();
     await cluster.leader();
-    let seed = budget(1, Date.now());
-    do await round(context, cluster, disk, seed++);
-    while (Date.now() < end);
+    await injectFaults(cluster, disk, rotation.seed);
     for (const { id } of [...cluster.workers, ...cluster.scribes])
       assert.deepEqual(await cluster.process(id).stop(), { code: 0, signal: null }, id);
   } catch (error) {

@@ -13,7 +13,6 @@ import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { ANY_CLUSTER } from '../../src/wire/handshake.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { budget } from '../harness/tier.ts';
 import { sharedCluster } from './shared-cluster.ts';
 
 const WRITERS = 3;
@@ -138,7 +137,7 @@ test('thousands of followers on one client keep receiving records when their wor
     await using writer = await Client.connect({ workers: [other.address] });
     const read = new NamedLogs(reader, { deadlineMillis });
     const written = new NamedLogs(writer, { deadlineMillis });
-    const names = Array.from({ length: budget(5000, 10_000) }, (_, at) => `log-${at}`);
+    const names = Array.from({ length: 5000 }, (_, at) => `log-${at}`);
     const follows = [read.follow({ prefix: 'log-4999' }), ...names.map((name) => read.log(name).follow())];
     const expect = async (index: number): Promise<void> => {
       for (const { value } of await Promise.all(follows.map((follow) => follow.next())))

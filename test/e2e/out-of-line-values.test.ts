@@ -10,13 +10,11 @@ import type { DataBlobStore } from '../../src/net/rpc/data-blobs.ts';
 import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
 import { planRecovery } from '../../src/ops/operator/offline/unsafe-recovery.ts';
 import { type Cluster, type ClusterOptions, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { succeed } from '../cli/program.ts';
+import { runHere, succeedHere } from '../cli/in-process.ts';
 import { createCluster, startRig, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { budget } from '../harness/tier.ts';
 import { decode, encode } from './documents/machine.ts';
 import { documentService, readDocument } from './documents/service.ts';
 
@@ -153,51 +151,50 @@ test('named logs store large records as out-of-line values', (context) =>
     });
   }));
 
-for (const fault of budget(['power cut'], ['power cut', 'kill']))
-  test(
-    `a single scribe loses no out-of-line value through a ${fault} at any step of keeping and compacting segments`,
-    { skip: noLazyDisk() ?? false },
-    () =>
-      withCluster({ ...ONE_SCRIBE, lazyDisk: true }, async (cluster) => {
-        await using client = await connect(cluster);
-        const [stays, goes] = ['stays', 'goes'].map((name) => new NamedLogs(client, LONG).log(name)) as [
-          NamedLog,
-          NamedLog,
-        ];
-        const { directory } = cluster.scribes[0]!;
-        const sizes = (pattern: RegExp): number[] => sizesIn(directory, pattern);
-        const copies = (): string[] =>
-          readdirSync(join(directory, 'blobs')).filter((name) => /^\d{16}\.blob$/.test(name));
-        const kept = (): number => sizes(/^kept-/).filter((bytes) => bytes > 0).length;
-        const failAt = async (step: string, isReached: () => boolean): Promise<void> => {
-          await until(step, () => isReached() || undefined);
-          await (fault === 'kill' ? cluster.process('a').killHard() : cluster.losePower(['a'], 0.5));
-          await cluster.startScribe('a');
-        };
-        // A fault that tears a write ends its segment early, and the scribe compacts such a sparse segment as soon as
-        // it is kept. A segment holds 15 records. So 22 records around the fault and 16 after it always fill two
-        // segments, and leave at most 8 records in any other segment.
-        await Promise.all([fill([stays, goes], 11), failAt('a marked segment', () => sizes(/^kept-/).length > 1)]);
-        await fill([stays, goes], 19, 12);
-        cluster.setSyncMillis(60); // so that each step lasts long enough to be seen
-        await Promise.all([scriptorium(...dropLog(cluster)), failAt('an index', () => sizes(/\.index$/).length > 0)]);
-        await until('a snapshot', async () => (await scriptorium(...dropLog(cluster))).code === 0 || undefined);
-        await failAt('a kept segment', () => kept() > 0);
-        assert.equal(await checkRecords(goes), 19);
-        await until('the sparse segments to be compacted', () => kept() <= 2 || undefined);
-        const earlierCopies = new Set(copies());
-        const newCopies = (): number => copies().filter((name) => !earlierCopies.has(name)).length;
-        await goes.delete();
-        await failAt(
-          'the first copy to be written',
-          () => sizes(/\.unfinished$/).some((bytes) => bytes >= MIB) || newCopies() > 0,
-        );
-        await failAt('some copies', () => newCopies() > 2);
-        await failAt('a deleted segment', () => kept() < 2);
-        await until('the end of compaction', () => kept() === 0 || undefined);
-        assert.equal(await checkRecords(stays), 19);
-      }),
-  );
+test(
+  'a single scribe loses no out-of-line value through a power cut at any step of keeping and compacting segments',
+  { skip: noLazyDisk() ?? false },
+  () =>
+    withCluster({ ...ONE_SCRIBE, lazyDisk: true }, async (cluster) => {
+      await using client = await connect(cluster);
+      const [stays, goes] = ['stays', 'goes'].map((name) => new NamedLogs(client, LONG).log(name)) as [
+        NamedLog,
+        NamedLog,
+      ];
+      const { directory } = cluster.scribes[0]!;
+      const sizes = (pattern: RegExp): number[] => sizesIn(directory, pattern);
+      const copies = (): string[] =>
+        readdirSync(join(directory, 'blobs')).filter((name) => /^\d{16}\.blob$/.test(name));
+      const kept = (): number => sizes(/^kept-/).filter((bytes) => bytes > 0).length;
+      const failAt = async (step: string, isReached: () => boolean): Promise<void> => {
+        await until(step, () => isReached() || undefined);
+        await cluster.losePower(['a'], 0.5);
+        await cluster.startScribe('a');
+      };
+      // A fault that tears a write ends its segment early, and the scribe compacts such a sparse segment as soon as
+      // it is kept. A segment holds 15 records. So 22 records around the fault and 16 after it always fill two
+      // segments, and leave at most 8 records in any other segment.
+      await Promise.all([fill([stays, goes], 11), failAt('a marked segment', () => sizes(/^kept-/).length > 1)]);
+      await fill([stays, goes], 19, 12);
+      cluster.setSyncMillis(60); // so that each step lasts long enough to be seen
+      await Promise.all([runHere(...dropLog(cluster)), failAt('an index', () => sizes(/\.index$/).length > 0)]);
+      await until('a snapshot', async () => (await runHere(...dropLog(cluster))).code === 0 || undefined);
+      await failAt('a kept segment', () => kept() > 0);
+      assert.equal(await checkRecords(goes), 19);
+      await until('the sparse segments to be compacted', () => kept() <= 2 || undefined);
+      const earlierCopies = new Set(copies());
+      const newCopies = (): number => copies().filter((name) => !earlierCopies.has(name)).length;
+      await goes.delete();
+      await failAt(
+        'the first copy to be written',
+        () => sizes(/\.unfinished$/).some((bytes) => bytes >= MIB) || newCopies() > 0,
+      );
+      await failAt('some copies', () => newCopies() > 2);
+      await failAt('a deleted segment', () => kept() < 2);
+      await until('the end of compaction', () => kept() === 0 || undefined);
+      assert.equal(await checkRecords(stays), 19);
+    }),
+);
 
 test(
   'out-of-line values are refused before they fill a disk, and deleting half of them makes room',
@@ -216,7 +213,7 @@ test(
         await assert.rejects(fill([hasty.log('stays'), hasty.log('goes')], 64), { code: /^DEADLINE/ });
         const waiting = logs.log('waits').append(Buffer.alloc(8 * MIB));
         await logs.log('small').append(Buffer.from('passes'));
-        assert.match((await scriptorium('check', '--cluster', cluster.clusterFile)).stdout, /full-of-data-blobs/);
+        assert.match((await runHere('check', '--cluster', cluster.clusterFile)).stdout, /full-of-data-blobs/);
         const { lastIndex } = await logs.log('stays').status();
         assert.ok(lastIndex >= 16, `the disk is full after ${2 * lastIndex} MiB`);
         await logs.log('goes').delete();
@@ -230,14 +227,14 @@ test(
 );
 
 test('a wiped scribe fetches all out-of-line values under load, while every server stays below 512 MiB', (context) =>
-  withCluster({ workers: 1, machine: 'scriptorium/logs', format: budget<object>(FORMAT, {}) }, async (cluster) => {
+  withCluster({ workers: 1, machine: 'scriptorium/logs', format: FORMAT }, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);
     const old = ['w', 'x', 'y', 'z'].map((name) => logs.log(name));
     const more = logs.log('more');
-    const records = budget(10, 512);
+    const records = 10;
     await Promise.all(old.map((log) => fill([log], records)));
-    await succeed(...dropLog(cluster));
+    await succeedHere(...dropLog(cluster));
     await cluster.process('c').killHard();
     const { address } = await cluster.startNonVoter('c', 'c');
     const member = {

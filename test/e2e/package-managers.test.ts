@@ -10,8 +10,8 @@ import { before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { walkThrough } from '../cli/document-programs.ts';
+import { rotation } from '../harness/rotation.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 import { outputOf, packageToTry, pathWithoutCompiler } from './packed.ts';
 
 const scratch = temporaryDirectory();
@@ -65,7 +65,7 @@ writeFileSync(
 const packagesIn = (lines: string): Set<string> =>
   new Set([...lines.matchAll(/^.*\/node_modules\/((?:@[^/\n]+\/)?[^/\n]+)/gm)].map(([, name]) => name!));
 
-for (const manager of MANAGERS)
+for (const manager of rotation.shareOf(MANAGERS, ({ name }) => name))
   describe(`a project that has installed the package with ${manager.name}`, () => {
     const project = join(scratch, manager.name);
     const loadedFiles = join(scratch, `loaded-with-${manager.name}`);
@@ -100,13 +100,11 @@ for (const manager of MANAGERS)
       assert.doesNotMatch(printedByInstall, /^> scriptorium|node-gyp rebuild|build scripts:.*scriptorium/m);
     });
 
-    // install.test.ts already runs three copies of a service that npm has installed, also without a compiler.
-    if (budget(['pnpm'], ['npm', 'pnpm']).includes(manager.name))
-      test("runs the README's example without a compiler", async () => {
-        // The lines with npm build a checkout.
-        const withoutSetup = (script: string): string => script.replace(/^npm .*$/gm, '');
-        await walkThrough('README.md', project, await reservePortBlock(), withoutSetup, { ...process.env, PATH });
-      });
+    test("runs the README's example without a compiler", async () => {
+      // The lines with npm build a checkout.
+      const withoutSetup = (script: string): string => script.replace(/^npm .*$/gm, '');
+      await walkThrough('README.md', project, await reservePortBlock(), withoutSetup, { ...process.env, PATH });
+    });
 
     test('names every library that the commands load, in its list of dependencies and in its SBOM', async () => {
       // The demo starts scribes and workers, puts load on them and stops them.

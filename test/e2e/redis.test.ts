@@ -6,7 +6,6 @@ import { Redis } from 'ioredis';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { missing } from '../harness/missing.ts';
-import { budget } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
 import { sharedCluster } from './shared-cluster.ts';
 
@@ -25,7 +24,7 @@ test('redis-benchmark runs to its end without an error on the leader', {
 }, async (context) => {
   await onCluster(async (cluster) => {
     const [leader = ''] = await redisPorts(cluster);
-    const load = ['-t', 'set,get,incr', '-n', budget('20000', '100000'), '-c', '50', '-P', '16', '-q'];
+    const load = ['-t', 'set,get,incr', '-n', '20000', '-c', '50', '-P', '16', '-q'];
     const { code, stdout, stderr } = await runCommand('redis-benchmark', '-p', leader, ...load);
     const results = stdout.split(/[\r\n]+/).filter((line) => line.includes('requests per second'));
     for (const line of results) context.diagnostic(line.trim());

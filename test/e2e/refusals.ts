@@ -10,13 +10,17 @@ import { workerStatus } from '../../src/net/rpc/status-queries.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere } from '../cli/in-process.ts';
+
+/** These commands take over the output or the signals of their process. */
+const NEED_A_PROCESS = ['scribe', 'worker', 'node', 'bench'];
 
 /** Runs `scriptorium ARGS`. It must exit with `exit`, and print `scriptorium: CODE: …` that matches `reason`. */
 export async function assertRefused(
   args: readonly string[],
   expected: { readonly exit: number; readonly code: string; readonly reason: RegExp },
 ): Promise<void> {
-  const { code, stdout, stderr } = await scriptorium(...args);
+  const { code, stdout, stderr } = await (NEED_A_PROCESS.includes(args[0]!) ? scriptorium : runHere)(...args);
   const said = `${args.join(' ')} ended with ${code} and said: ${stdout}${stderr}`;
   assert.equal(code, expected.exit, said);
   const lines = stderr.trimEnd().split('\n');

@@ -10,14 +10,14 @@ import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess, type StoreAccess } from '../../src/tools/stress/store-access.ts';
-import { budget, Throttle } from '../harness/tier.ts';
+import { Throttle } from '../harness/throttle.ts';
 import { verifyLogs } from './operations.ts';
 import { RedisAccess } from './redis-access.ts';
 import type { WithCluster } from './shared-cluster.ts';
 
 const SEED = 20_261_124;
 /** Acknowledged writes that must come through after every fault before the next. */
-export const WRITES_BETWEEN = budget(40, 100);
+export const WRITES_BETWEEN = 40;
 /** A slowed client pauses this many times between two calls. Several short pauses let it return to full speed soon. */
 const PAUSES = 4;
 
@@ -39,7 +39,7 @@ export async function restart(cluster: Cluster, scribes: readonly string[], work
 
 export const idsOf = (locations: readonly { readonly id: string }[]): string[] => locations.map(({ id }) => id);
 
-export class PacedLoad extends Load {
+class PacedLoad extends Load {
   readonly #throttle: Throttle;
 
   constructor(accesses: readonly StoreAccess[], random: Random, options: { readonly prefix?: string } = {}) {

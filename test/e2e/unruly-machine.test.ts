@@ -5,8 +5,8 @@ import { describe, test } from 'node:test';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/base/errors.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere, succeedHere } from '../cli/in-process.ts';
 import { succeed } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { verifyLogs } from './operations.ts';
@@ -66,7 +66,7 @@ describe('a state machine', () => {
       await cluster.process(scribe!.id).killHard(); // it may hold a snapshot with this entry
       await assertRefused([...skip, String(index)], { exit: 1, code: 'CHANGE_REFUSED', reason: /do not answer/ });
       await cluster.startScribe(scribe!.id);
-      await succeed(...skip, String(index));
+      await succeedHere(...skip, String(index));
       assert.equal(await propose(client, 'two'), '2');
       assert.equal(await read(client), 'one,two');
 
@@ -108,7 +108,7 @@ test('M14: a worker whose state differs stops, and `status` says after which ent
       return /^HALTED: applying entries \d+ to (\d+) /.exec(status.notReady ?? '')?.[1];
     });
     assert.ok(Number(found) > index);
-    const { code, stdout, stderr } = await scriptorium('status', '--cluster', cluster.clusterFile);
+    const { code, stdout, stderr } = await runHere('status', '--cluster', cluster.clusterFile);
     assert.equal(code, 5, stderr);
     assert.match(stdout, /does\s+not\s+reproduce\s+the\s+state\s+hash/);
   }));

@@ -6,10 +6,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import type { RecoveryPlan } from '../../src/ops/operator/offline/unsafe-recovery.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { operate, succeed } from '../cli/program.ts';
+import { operate, runHere, succeedHere } from '../cli/in-process.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { assertRefused } from './refusals.ts';
@@ -56,7 +55,7 @@ test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scrib
     await cluster.process('b').killHard();
     for (const id of ['b', 'c']) rmSync(join(cluster.directory, id), { recursive: true });
 
-    const shown = await succeed(...from, '--json');
+    const shown = await succeedHere(...from, '--json');
     const plan = JSON.parse(shown) as RecoveryPlan;
     assert.deepEqual(
       plan.lost.map(({ scribeId }) => scribeId),
@@ -80,8 +79,8 @@ test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scrib
       assert.ok(!existsSync(into));
     });
 
-    await succeed(...confirmed, '--confirm-plan', plan.confirmation);
-    const kept = await scriptorium(...from, '--json');
+    await succeedHere(...confirmed, '--confirm-plan', plan.confirmation);
+    const kept = await runHere(...from, '--json');
     assert.equal((JSON.parse(kept.stdout) as RecoveryPlan).confirmation, plan.confirmation, 'the old log is as it was');
     const file = join(into, 'cluster.json');
     const scribe = await ServerProcess.start(['scribe', '--dir', join(into, 'a'), '--listen', a!.address]);
@@ -96,12 +95,12 @@ test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scrib
       for (let key = 1; key < VALUES; key += 1) assert.equal(await again.call('GET', `key:${key}`), `${key}`);
       assert.equal(await again.call('SET', 'key:new', 'value'), 'OK');
       again.close();
-      const status = await scriptorium('status', '--cluster', file);
+      const status = await runHere('status', '--cluster', file);
       assert.match(status.stdout, new RegExp(`recovered unsafely from cluster ${clusterId}`));
       const { index } = plan.snapshot!.snapshot.id;
       assert.match(status.stdout, new RegExp(`^a .* ok .* \\d+ KiB +${index} +0$`, 'm'), 'its log and its snapshot');
       // The old cluster file gives no access to the new cluster.
-      const old = await scriptorium('status', '--cluster', cluster.clusterFile);
+      const old = await runHere('status', '--cluster', cluster.clusterFile);
       assert.match(old.stderr, /WRONG_CLUSTER/);
     } finally {
       await Promise.all([scribe.killHard(), server.killHard()]);

@@ -18,18 +18,17 @@ import { bundleModule } from '../../src/node/machine/bundle.ts';
 import { CodeLibrary } from '../../src/node/machine/programs/library.ts';
 import type { WorkerNode } from '../../src/node/worker/node.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { bytesOf, seen } from '../apps/typed/runtime/running.ts';
-import { operate } from '../cli/program.ts';
+import { operate, runHere } from '../cli/in-process.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
-import { budget, Throttle } from '../harness/tier.ts';
+import { Throttle } from '../harness/throttle.ts';
 import { LONG, startCluster, text } from '../node/worker/releases.ts';
 import { assertRefused, whereAllStopped } from './refusals.ts';
 
-const CALLERS = budget(4, 16);
+const CALLERS = 4;
 const deadlineMillis = 60_000;
 const modules = join(import.meta.dirname, 'tally');
 
@@ -38,7 +37,7 @@ test('M07 M08: a code upgrade under load takes effect at one entry on all worker
   for (const name of ['tally', 'tally-1', 'tally-2', 'tally-refusing', 'tally-mute', 'tally-dying'])
     await copyFile(join(modules, `${name}.js`), join(directory, `${name}.js`));
   const machine = join(directory, 'tally-1.js');
-  await withCluster({ workers: 2, machine }, async (cluster) => {
+  await withCluster({ scribes: 1, workers: 2, machine }, async (cluster) => {
     const upgradeTo = (name: string): string[] => [
       'upgrade-code',
       '--cluster',
@@ -77,7 +76,7 @@ test('M07 M08: a code upgrade under load takes effect at one entry on all worker
         assertRefused(upgradeTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason }),
       );
     longestMillis = 0;
-    const upgraded = await throttle.fullDuring(scriptorium(...upgradeTo('tally-2.js')));
+    const upgraded = await throttle.fullDuring(runHere(...upgradeTo('tally-2.js')));
     assert.equal(upgraded.code, 0, upgraded.stdout + upgraded.stderr);
     const before = answers.length;
     await until('answers of the new code', () => (answers.length > before + CALLERS ? true : undefined));
@@ -155,7 +154,7 @@ async function deployed(worker: WorkerNode): Promise<void> {
 }
 
 test('a migration under load runs at one entry, after a migration that throws was refused', async (context) => {
-  const cluster = await startCluster(context, { scribes: budget(1, 3) });
+  const cluster = await startCluster(context, { scribes: 1 });
   const roll = async (module: URL) => [await cluster.start(0, module), await cluster.start(1, module)];
   let workers = await roll(release());
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import type { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { budget, Throttle } from '../harness/tier.ts';
+import { Throttle } from '../harness/throttle.ts';
 
-const WRITERS = budget(4, 16);
+const WRITERS = 4;
 const deadlineMillis = 30_000;
 export const INCREMENT = encodeCommand(['incr', 'n'].map((word) => Buffer.from(word)));
 

@@ -19,11 +19,10 @@ import { encodeBundle, MAX_BUNDLE_BYTES, signatureOf } from '../../src/node/mach
 import { askForCluster } from '../../src/ops/bootstrap/reach-cluster.ts';
 import { checkHealth } from '../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../src/ops/operator/monitor/cluster-status.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere } from '../cli/in-process.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { read, untilSays, write } from './peers-rig.ts';
 
@@ -52,7 +51,7 @@ const SECOND = machineOf(2);
 
 /** Repeats a command until its error has this text. On a busy host, a command may give up on a server too early. */
 const untilFails = (why: RegExp, ...args: readonly string[]) =>
-  until(`${args[0]} to fail with ${why}`, async () => why.test((await scriptorium(...args)).stderr) || undefined);
+  until(`${args[0]} to fail with ${why}`, async () => why.test((await runHere(...args)).stderr) || undefined);
 
 /** Returns the means to run `count` peers. The node with the number `count` is not a peer, and can run a worker. */
 async function clusterOf(context: TestContext, count: number) {
@@ -140,7 +139,7 @@ test('the secret is changed node by node', async (context) => {
     await write(nodes[0]!.worker!, 'b');
     const both = ['--secret-file', join(files, 'new'), '--previous-secret-file', join(files, 'old')];
     await until('`status` to show the alarm', async () => {
-      const { stdout } = await scriptorium('status', '--peers', peers.join(), ...both);
+      const { stdout } = await runHere('status', '--peers', peers.join(), ...both);
       return /: changing-secret: .*is not the secret of scribe/.test(stdout) || undefined;
     });
   });
@@ -174,7 +173,7 @@ test('the secret is changed node by node', async (context) => {
 });
 
 test('all nodes are restarted with only a new secret just after a deploy', async (context) => {
-  const { nodes, restartAll, isSignedAnew, plant } = await clusterOf(context, budget(2, 3));
+  const { nodes, restartAll, isSignedAnew, plant } = await clusterOf(context, 2);
   const strangers = machineOf(3);
   await restartAll({ secret: OLD, machine: FIRST });
   await write(nodes[0]!.worker!, 'a');

@@ -19,8 +19,8 @@ import { createAuthorityDirectory } from '../../src/ops/operator/pki/authority.t
 import { certify } from '../../src/ops/operator/pki/certificates.ts';
 import { launchWorker } from '../../src/start-worker.ts';
 import { Journal } from '../../src/storage/journal.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere } from '../cli/in-process.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { kill, untilSays } from './peers-rig.ts';
 
@@ -78,7 +78,7 @@ test('three nodes without certificates, on loopback', async (context) => {
     nodes = await Promise.all([0, 1, 2].map((at) => start(at, { neverForm: at === 1 })));
     const why = `forbidden, because ${nodes[1]!.address} has the option neverForm.*(is blank.*){3}init --from`;
     for (const node of nodes) await untilSays(node, new RegExp(why));
-    const status = async () => (await scriptorium('status', '--peers', nodes[1]!.address)).stderr;
+    const status = async () => (await runHere('status', '--peers', nodes[1]!.address)).stderr;
     await until('`status` to name the ban', async () => /has the option neverForm/.test(await status()) || undefined);
   });
 

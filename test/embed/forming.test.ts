@@ -12,8 +12,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { splitAddress } from '../../src/net/address.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere } from '../cli/in-process.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
 import { kill, machine, machineOf, read, secret, threeAt, untilSays, write } from './peers-rig.ts';
 
@@ -87,7 +87,7 @@ test('a node that was started with only a directory', async (context) => {
     await write(a.worker!, 'b');
     assert.equal(await read(a.worker!), 'ab');
     const secretFile = join(writeTree({ secret }), 'secret');
-    const { stdout, stderr } = await scriptorium('status', '--json', '--peers', b.address, '--secret-file', secretFile);
+    const { stdout, stderr } = await runHere('status', '--json', '--peers', b.address, '--secret-file', secretFile);
     assert.equal(JSON.parse(stdout || '{}').scribes?.length, 3, stderr);
   });
   await kill(a);

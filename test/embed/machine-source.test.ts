@@ -16,9 +16,10 @@ import { bundleModule } from '../../src/node/machine/bundle.ts';
 import { type Bundle, namingCommand } from '../../src/node/machine/code.ts';
 import { MachineHost } from '../../src/node/machine/host.ts';
 import { CodeLibrary } from '../../src/node/machine/programs/library.ts';
-import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
+import { runCommand } from '../../src/tools/cluster/command.ts';
 import { bytesOf, seen } from '../apps/typed/runtime/running.ts';
 import { linkPackage } from '../cli/document-programs.ts';
+import { runHere } from '../cli/in-process.ts';
 import { writeTree } from '../harness/temporary.ts';
 
 const IMPORT = "import { defineMachine } from 'scriptorium/machine';";
@@ -311,8 +312,7 @@ test('a machine that was built in format 1 still loads', async () => {
 
 test("a build overwrites an earlier build's output, and no other file", async () => {
   const at = project({ 'shop.mjs': `${IMPORT} export default ${shop()};`, 'own.js': 'mine', 'typed.d.ts': 'mine' });
-  const buildTo = (out: string) =>
-    scriptorium('build', '--machine', at('shop.mjs').pathname, '--out', at(out).pathname);
+  const buildTo = (out: string) => runHere('build', '--machine', at('shop.mjs').pathname, '--out', at(out).pathname);
   for (const _ of ['first', 'again']) assert.equal((await buildTo('out/built.js')).code, 0);
   for (const out of ['own.js', 'typed.js'])
     await assert.rejects(buildMachine({ module: at('shop.mjs'), out: at(out) }), /was not made by `scriptorium build`/);

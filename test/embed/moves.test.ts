@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Servers } from '../../src/embed/servers.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { runHere } from '../cli/in-process.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
 import { kill, read, secret, threeAt, untilSays, write } from './peers-rig.ts';
 
@@ -22,7 +22,7 @@ const untilPrints = (name: string, peers: readonly string[], text: RegExp) =>
   until(
     `${name} to print ${text}`,
     async () => {
-      const result = await scriptorium(name, '--json', '--peers', peers.join(), '--secret-file', secretFile);
+      const result = await runHere(name, '--json', '--peers', peers.join(), '--secret-file', secretFile);
       return text.test(result.stdout) ? result : undefined;
     },
     LIMIT_MILLIS,

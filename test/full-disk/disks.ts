@@ -14,12 +14,6 @@ export function smallDisk(context: TestContext, mebibytes: number): LoopDisk {
   return disk;
 }
 
-/** The seeds from 1 to `count`, or those that the variable FULL_DISK_SEEDS names, as in `7-12`. */
-export function seedsUpTo(count: number): number[] {
-  const [first = 1, last = first] = (process.env.FULL_DISK_SEEDS ?? `1-${count}`).split('-').map(Number);
-  return Array.from({ length: last - first + 1 }, (_, at) => first + at);
-}
-
 /** A log whose records all have one size, and follow from the log's name and their index. */
 export class ModelLog {
   readonly name: string;

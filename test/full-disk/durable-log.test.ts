@@ -7,8 +7,8 @@ import { DurableLog } from '../../src/storage/durable-log.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
-import { budget } from '../harness/tier.ts';
-import { MEBIBYTE, ModelLog, SEGMENT_BYTES, secondsSince, seedsUpTo, smallDisk } from './disks.ts';
+import { rotation } from '../harness/rotation.ts';
+import { MEBIBYTE, ModelLog, SEGMENT_BYTES, secondsSince, smallDisk } from './disks.ts';
 
 const ON_DISK = { skip: noLoopDisks() };
 const PATIENCE_MILLIS = 120_000;
@@ -200,7 +200,7 @@ async function dropAtRandom(random: Random, directories: readonly Directory[]): 
   return Math.max(1, 0.75 * freedBytes - 4 * MEBIBYTE - (directories.length - 1) * 2 * SEGMENT_BYTES);
 }
 
-for (const seed of seedsUpTo(budget(4, 60)))
+for (const seed of rotation.seeds(4))
   test(`S27: writes resume after a random part of a full disk was dropped (seed ${seed})`, ON_DISK, async (context) => {
     const random = new Random(seed);
     const names = seed % 2 === 0 ? ['a', 'b'] : ['a'];

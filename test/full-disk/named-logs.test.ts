@@ -13,8 +13,8 @@ import { formatScribe } from '../../src/ops/operator/files/cluster-file.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
-import { budget } from '../harness/tier.ts';
-import { MEBIBYTE, ModelLog, secondsSince, seedsUpTo, smallDisk } from './disks.ts';
+import { rotation } from '../harness/rotation.ts';
+import { MEBIBYTE, ModelLog, secondsSince, smallDisk } from './disks.ts';
 
 const ON_DISK = { skip: noLoopDisks() };
 const PATIENCE_MILLIS = 120_000;
@@ -155,7 +155,7 @@ const LAYOUTS: Record<string, (context: TestContext) => string[]> = {
   'three scribes': (context) => [160, 160, 176].map((mebibytes) => smallDisk(context, mebibytes).path),
 };
 
-for (const seed of seedsUpTo(budget(3, 30))) {
+for (const seed of rotation.seeds(3)) {
   const [layout, disksFor] = Object.entries(LAYOUTS)[seed % 3]!;
   test(`S27: appends resume after a random part was deleted (seed ${seed}, ${layout})`, ON_DISK, async (context) => {
     const random = new Random(seed);

@@ -3,7 +3,7 @@
  *
  * Clusters of real processes rotate through the transports, so that the suite covers all of them. Every second cluster
  * has native links, and the others have `ws` or uWebSockets.js. The length of the test file's name decides where the
- * rotation starts, and a soak starts one step later.
+ * rotation starts.
  */
 
 import { basename } from 'node:path';
@@ -11,16 +11,12 @@ import type { TestContext } from 'node:test';
 import type { Rig, RigOptions } from '../../src/apps/testing/rig.ts';
 import { Cluster, type ClusterOptions, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
-import { budget } from './tier.ts';
 
-let turn = basename(process.argv[1] ?? '').length + budget(0, 1);
-
-/** Segments are small outside of a soak, because each scribe fills its first segments with zeros. */
-const FORMAT = budget<object>(SMALL_SEGMENTS, {});
+let turn = basename(process.argv[1] ?? '').length;
 
 /** Returns the options with the next transport of the rotation. */
 function inTurn(given: ClusterOptions): ClusterOptions {
-  const options = { format: FORMAT, ...given };
+  const options = { format: SMALL_SEGMENTS, ...given };
   const transport = ['ws', 'auto', options.tls === true || UWS_DOES_NOT_LOAD ? 'ws' : 'uws', 'auto'][turn++ % 4]!;
   return transport === 'auto' ? options : { ...options, flags: ['--transport', transport, ...(options.flags ?? [])] };
 }

@@ -1,10 +1,10 @@
 /**
- * Gives property tests fast-check with a fixed seed. With its default, a random seed, a test could fail on a change that
- * has nothing to do with the failure. A soak takes a new seed on purpose, and fast-check prints it if a property fails.
+ * Gives property tests fast-check with the seed of this run. With fast-check's default, a random seed, a failure could
+ * not be repeated by running the same command again.
  */
 import fc from 'fast-check';
-import { budget } from './tier.ts';
+import { rotation } from './rotation.ts';
 
-fc.configureGlobal({ seed: budget(1, Date.now()) });
+fc.configureGlobal({ seed: rotation.seed });
 
 export { fc };

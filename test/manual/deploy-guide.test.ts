@@ -5,8 +5,8 @@ import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { linkDependencies, linkPackage, stepsIn, walkThrough } from '../cli/document-programs.ts';
 import { missing } from '../harness/missing.ts';
 import { ROOT } from '../harness/root.ts';
+import { rotation } from '../harness/rotation.ts';
 import { writeTree } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 
 // Each pattern matches the commands of one part of the guide.
 const UPGRADE_FIRST = /^scriptorium upgrade-code --machine .*?^for node in .*?\n/ms;
@@ -18,22 +18,18 @@ function without(script: string, part: RegExp): string {
   return script.replace(part, '');
 }
 
-/** The guide does not retry its commands, so a stall of the test's host must not cause an election. */
-const forBusyHost = (script: string): string => script.replace('startNode({', '$& electionTimeoutMillis: 1500,');
-
 const WAYS = [
   ['upgrading the code first', ONLY_RESTART],
   ['only restarting the nodes', UPGRADE_FIRST],
 ] as const;
 
-// Outside a soak, embed/node/rollout.test.ts covers a deploy by restarts.
-for (const [way, otherWay] of WAYS.slice(0, budget(1, 2)))
+for (const [way, otherWay] of rotation.shareOf(WAYS))
   test(`a deploy by ${way} prints what the guide says`, { skip: missing('curl') }, async () => {
     const tsconfig = stepsIn('docs/tutorial.md').find(({ file }) => file === 'tsconfig.json')!;
     const folder = writeTree({ 'package.json': '{ "type": "module" }', 'tsconfig.json': tsconfig.text });
     linkPackage(folder);
     linkDependencies(folder, ['hono', '@hono/node-server', 'zod', '@types/node']);
     const PATH = `${folder}/node_modules/.bin:${ROOT}/node_modules/typescript/bin:${process.env.PATH}`;
-    const adapt = (script: string): string => forBusyHost(without(without(script, AFTER_LAST_STEP), otherWay));
+    const adapt = (script: string): string => without(without(script, AFTER_LAST_STEP), otherWay);
     await walkThrough('docs/guides/new-code.md', folder, await reservePortBlock(), adapt, { ...process.env, PATH });
   });

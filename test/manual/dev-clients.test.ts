@@ -2,17 +2,20 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { compile, movePorts, runNode } from '../cli/document-programs.ts';
-import { startDev, succeed } from '../cli/program.ts';
+import { compile, movePorts, PATIENT_ELECTION_MILLIS, runNode } from '../cli/document-programs.ts';
+import { succeedHere } from '../cli/in-process.ts';
+import { startDev } from '../cli/program.ts';
 import { NEEDS_REDIS, REDIS_SERVER } from '../e2e/engine/servers.ts';
 import { NEEDS_BROWSER, servePage, withPage } from '../harness/browser.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { fileOn } from './snippets.ts';
 
+const PATIENT = ['--election-timeout-millis', String(PATIENT_ELECTION_MILLIS)];
+
 test("a web page follows the events of the guide's state machine", NEEDS_BROWSER, async (context) => {
   const folder = await compile({ 'seats.ts': fileOn('guides/typed-machines.md', 'seats.ts') });
-  await using dev = await startDev(join(folder, 'data'), '--machine', join(folder, 'dist/seats.js'));
-  await succeed('call', 'hold', '{"seat":"A1","user":"ann"}', '--cluster', dev.clusterFile);
+  await using dev = await startDev(join(folder, 'data'), ...PATIENT, '--machine', join(folder, 'dist/seats.js'));
+  await succeedHere('call', 'hold', '{"seat":"A1","user":"ann"}', '--cluster', dev.clusterFile);
   const html = `<script>${movePorts(fileOn('reference/typed-machines.md', 'page.js'), dev.basePort)}</script>`;
   const url = await servePage(context, html);
   await withPage(async (page) => {
@@ -22,7 +25,7 @@ test("a web page follows the events of the guide's state machine", NEEDS_BROWSER
 });
 
 test('both Redis clients find the cluster through its Sentinel ports', NEEDS_REDIS, async () => {
-  await using dev = await startDev(join(temporaryDirectory(), 'data'), '--engine', REDIS_SERVER);
+  await using dev = await startDev(join(temporaryDirectory(), 'data'), ...PATIENT, '--engine', REDIS_SERVER);
   const program = `${movePorts(fileOn('guides/redis-engine.md', 'clients.ts'), dev.basePort)}
     await ioredis.set('drink', 'tea');
     console.log(await nodeRedis.get('drink'));

@@ -6,7 +6,7 @@
  */
 import { parseArgs } from 'node:util';
 import { loadOpened } from '../sim/mutants/patched-core.ts';
-import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
+import { CLOSED, CLOSED_WITH_TWO_WORKERS, DIRECTED } from './directed.ts';
 import { explore } from './scope.ts';
 
 const { values } = parseArgs({
@@ -19,7 +19,9 @@ const { values } = parseArgs({
 });
 const progress = (depth: number, states: number): void => console.log(`depth ${depth}: ${states} states`);
 const cores = await loadOpened([]);
-for (const scope of [...CLOSED, ...CLOSED_IN_SOAK, ...DIRECTED].filter(({ name }) => name.includes(values.scope))) {
+for (const scope of [...CLOSED, ...CLOSED_WITH_TWO_WORKERS, ...DIRECTED].filter(({ name }) =>
+  name.includes(values.scope),
+)) {
   const started = process.hrtime.bigint();
   const limits = {
     states: Number(values.states),

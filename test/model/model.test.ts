@@ -8,26 +8,25 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../harness/tier.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
 import { loadOpened, withoutAssertions } from '../sim/mutants/patched-core.ts';
-import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
+import { CLOSED, CLOSED_WITH_TWO_WORKERS, DIRECTED } from './directed.ts';
 import { explore } from './scope.ts';
 
 /** How many states are explored from each situation. */
-const STATES = budget(5_000, 4_000_000);
+const STATES = 5000;
 /** A planted bug must be found within this many states. */
 const STATES_TO_BUG = 100_000;
 /** A new field of a core that snapshot.ts does not know, such as a cache, multiplies the states. */
-const MAX_CLOSED_STATES = budget(1_000_000, Number.POSITIVE_INFINITY);
-const MIN_STATES = budget(100_000, 1_000_000);
+const MAX_CLOSED_STATES = 1_000_000;
+const MIN_STATES = 100_000;
 
 const cores = await loadOpened([]);
 
 describe('model', () => {
   let states = 0;
 
-  for (const scope of budget(CLOSED, [...CLOSED, ...CLOSED_IN_SOAK])) {
+  for (const scope of CLOSED) {
     test(`the invariants hold in every state of ${scope.name}`, (context) => {
       const found = explore(scope, cores, {
         states: MAX_CLOSED_STATES,
@@ -107,7 +106,7 @@ describe('the model finds bugs', () => {
   for (const { mutant, scope, invariant } of FOUND_BY_MODEL) {
     test(`the mutant "${mutant}" violates ${invariant}`, async (context) => {
       const known = MUTANTS.find(({ name }) => name.startsWith(mutant));
-      const start = [...DIRECTED, ...CLOSED, ...CLOSED_IN_SOAK].find(({ name }) => name === scope);
+      const start = [...DIRECTED, ...CLOSED, ...CLOSED_WITH_TWO_WORKERS].find(({ name }) => name === scope);
       assert.ok(known !== undefined && start !== undefined);
       const mutated = await loadOpened(withoutAssertions(known.patches));
       const { violation, lines, states } = explore(start, mutated, {

@@ -1,16 +1,16 @@
 /**
  * Runs the native decoders, the index and recovery under libFuzzer, starting from the checked-in corpus. Each target
- * gets one second, or half an hour in a soak of eight hours.
+ * gets one second, with mutations that follow from this run's seed.
  */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { missing } from '../harness/missing.ts';
-import { budget, SOAK_MINUTES } from '../harness/tier.ts';
+import { rotation } from '../harness/rotation.ts';
 import { build, programsOf, runScript } from './programs.ts';
 
-const SECONDS = Math.max(1, Math.ceil((SOAK_MINUTES * 60) / 16));
-const ENVIRONMENT = { OPTIMIZE: budget('0', '1') };
+const SECONDS = 1;
+const ENVIRONMENT = { OPTIMIZE: '0', SEED: String(rotation.seed) };
 
 test('S09 S16: the native decoders survive fuzzed input', {
   concurrency: 1,

@@ -5,13 +5,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { budget } from '../harness/tier.ts';
 import { build, programsOf, runScript } from './programs.ts';
 
-const ENVIRONMENT = budget<Record<string, string>>(
-  { IMAGES: 'few', SEEDS: '8', OPTIMIZE: '0' },
-  { IMAGES: 'all', SEEDS: '200', EVERY: '1' },
-);
+const ENVIRONMENT = { OPTIMIZE: '0' };
 
 test('the C++ tests of the journal pass', { concurrency: 1 }, async (context) => {
   const programs = programsOf('test');

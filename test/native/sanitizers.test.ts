@@ -1,20 +1,18 @@
 /**
- * Runs the C++ tests again under sanitizers, with fewer cases. One build finds invalid memory accesses,
- * leaks and undefined behaviour; outside of a soak it runs only three programs. The other build finds data races in the
- * programs that use threads.
+ * Runs the C++ tests again under sanitizers, with fewer cases. One build finds invalid memory accesses, leaks and
+ * undefined behaviour. The other build finds data races in the programs that use threads. The builds take turns.
  */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { budget } from '../harness/tier.ts';
+import { rotation } from '../harness/rotation.ts';
 import { build, programsOf, runScript } from './programs.ts';
 
 // ASAN_OPTIONS shrinks the quarantine and stops filling new memory. Otherwise allocation takes most of the time.
 const FEWER = {
-  IMAGES: 'few',
   SEEDS: '1',
-  STRIDE: budget('37', '11'),
-  OPTIMIZE: budget('0', '1'),
+  STRIDE: '37',
+  OPTIMIZE: '0',
   ASAN_OPTIONS: 'quarantine_size_mb=16:max_malloc_fill_size=0',
 };
 const WITH_THREADS = [
@@ -30,12 +28,12 @@ const modes = [
   {
     mode: 'address',
     finds: 'memory errors or undefined behaviour',
-    names: budget(['journal_test', 'fault_test', 'read_server_test'], programsOf('test')),
+    names: programsOf('test'),
   },
   { mode: 'thread', finds: 'data races', names: WITH_THREADS },
 ] as const;
 
-for (const { mode, finds, names } of modes) {
+for (const { mode, finds, names } of rotation.shareOf(modes, ({ mode }) => mode)) {
   test(`S54 S55: the ${mode} sanitizer finds no ${finds} in the journal`, { concurrency: 1 }, async (context) => {
     assert.ok(names.length > 0);
     await build('test', [mode, ...names], FEWER);

@@ -11,8 +11,8 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { Application } from '../harness/application.ts';
 import { missing } from '../harness/missing.ts';
 import { ROOT } from '../harness/root.ts';
+import { rotation } from '../harness/rotation.ts';
 import { writeTree } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 
 /** Returns a program that serves its label, the result of its one command, and the hash of the running code. */
 const watchedApplication = ([http, own]: readonly number[], label: string): string => `
@@ -93,7 +93,7 @@ async function bundle(folder: string, format: 'cjs' | 'esm', minify: boolean, ex
   return outfile;
 }
 
-for (const node of budget(['node24'], ['node', 'node24', 'node26']))
+for (const node of rotation.shareOf(['node', 'node24', 'node26']))
   test(`an application under ${node} --watch keeps its state, and deploys only when the machine is edited`, {
     skip: missing(node),
   }, async (context) => {
@@ -116,9 +116,9 @@ for (const node of budget(['node24'], ['node', 'node24', 'node26']))
 const BUILDS = (['cjs', 'esm'] as const).flatMap((format) =>
   [true, false].flatMap((minify) => [[], ['scriptorium']].map((external) => ({ format, minify, external }))),
 );
-for (const { format, minify, external } of budget([BUILDS[0]!], BUILDS))
+for (const { format, minify, external } of rotation.shareOf(BUILDS, JSON.stringify))
   test(`a bundle runs the installed package's node: ${JSON.stringify({ format, minify, external })}`, async () => {
-    const folder = project(BUNDLED_APPLICATION, bundledMachine(budget('valibot', 'zod')));
+    const folder = project(BUNDLED_APPLICATION, bundledMachine('valibot'));
     const file = await bundle(folder, format, minify, external);
     const run = () => runCommand(process.execPath, file, join(folder, 'data'));
     const { code, stdout, stderr } = await run();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { missing } from '../harness/missing.ts';
-import { budget } from '../harness/tier.ts';
+import { rotation } from '../harness/rotation.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { outputOf, project } from './programs.ts';
 
@@ -82,8 +82,7 @@ const lines = (output: string): string[] => output.split('\n').filter((line) => 
 
 const VERSIONS = ['node', 'node24', 'node26'];
 
-// These tests start whole nodes, so only a soak runs them on the version between the oldest and the newest.
-for (const name of budget(['node', 'node26'], VERSIONS)) {
+for (const name of rotation.shareOf(VERSIONS)) {
   const node = name === 'node' ? process.execPath : name;
   const options = { skip: missing(name) };
 

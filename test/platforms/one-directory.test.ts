@@ -6,9 +6,10 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
 import { freePorts } from '../../src/net/free-ports.ts';
-import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
+import { runCommand } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { linkDependencies, linkPackage, stepsIn } from '../cli/document-programs.ts';
+import { runHere } from '../cli/in-process.ts';
 import { Application } from '../harness/application.ts';
 import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
@@ -75,13 +76,7 @@ test("the tutorial's program keeps its data when it runs under tsx, compiled by 
 
   await sell('A1', '--import', import.meta.resolve('tsx'), 'server.ts');
 
-  const built = await scriptorium(
-    'build',
-    '--machine',
-    join(folder, 'seats.ts'),
-    '--out',
-    join(folder, 'seats.built.js'),
-  );
+  const built = await runHere('build', '--machine', join(folder, 'seats.ts'), '--out', join(folder, 'seats.built.js'));
   assert.equal(built.code, 0, built.stderr);
   const bundledServer = tutorialFile('server.ts').replace('./seats.ts', './seats.built.js');
   writeTree({ 'bundled-server.ts': bundledServer, 'types-of-built.ts': TYPES_OF_BUILT }, folder);

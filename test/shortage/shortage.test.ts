@@ -1,7 +1,7 @@
 /**
  * Makes the calls fail that need a file descriptor, a thread or a memory mapping, while a real node, client or log does
- * its work (acts.ts). A shortage begins at each distinct call of an act (see shim.cc). For the costly acts, only a soak
- * does that, and other runs begin a shortage at the first call.
+ * its work (acts.ts). A shortage begins at each distinct call of an act (see shim.cc). For the costly acts, a shortage
+ * begins only at the first call.
  */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -9,18 +9,18 @@ import { join } from 'node:path';
 import { before, test } from 'node:test';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { ROOT } from '../harness/root.ts';
+import { rotation } from '../harness/rotation.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 import { outputOf } from '../platforms/programs.ts';
 import type { ACTS } from './acts.ts';
 import { PLAN_BYTES, type Shortage } from './injector.ts';
 
 /** At how many repetitions of each distinct call a shortage begins. See sweep.ts. */
-const REPETITIONS = { firstCall: 0, eachCall: 1, soak: 3 };
+const REPETITIONS = { firstCall: 0, eachCall: 1 };
 const { firstCall, eachCall } = REPETITIONS;
 const shim = join(temporaryDirectory(), 'shim.so');
 
-/** For each act: who does what, and for each kind of shortage, where a shortage begins outside a soak. */
+/** For each act: who does what, and for each kind of shortage, where a shortage begins. */
 const CASES: Record<keyof typeof ACTS, readonly [string, Partial<Record<Shortage['kind'], number>>]> = {
   durableLog: [
     'a DurableLog is created, fills segments and is reopened',
@@ -49,13 +49,13 @@ for (const [act, [sentence, kinds]] of Object.entries(CASES))
       // Some versions of Node.js use io_uring themselves, and abort if it fails.
       const variables = [`LD_PRELOAD=${shim}`, `SHORTAGE_PLAN=${plan}`, 'UV_USE_IO_URING=0'];
       const program = [process.execPath, join(import.meta.dirname, 'sweep.js')];
-      const args = [act, kind, String(budget(repetitions, REPETITIONS.soak))];
+      const args = [act, kind, String(repetitions)];
       const { code, stdout, stderr } = await runCommand('env', ...variables, ...program, ...args);
       assert.equal(code, 0, `${stdout.trim().split('\n').at(-1)}\n${stderr}`);
     });
 
-// The tests above inject a shortage of descriptors into each act, so one real shortage suffices outside a soak.
-for (const act of budget<readonly (keyof typeof ACTS)[]>(['rebuild'], ['writes', 'rebuild', 'firstStart']))
+// The tests above inject a shortage of descriptors into each act, so each run needs only one real shortage.
+for (const act of rotation.shareOf(['writes', 'rebuild', 'firstStart'] as const))
   test(`S28: ${CASES[act][0]} while its application holds all descriptors for a time`, async () => {
     const program = [process.execPath, join(import.meta.dirname, 'burst.js'), act];
     await outputOf('sh', '-c', 'ulimit -n 512 && exec "$0" "$@"', ...program);

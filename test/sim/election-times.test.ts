@@ -2,11 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { MANNERS, measure, quantile } from './election-times.ts';
 
-const RUNS = budget(150, 1000);
+const RUNS = 1000;
 /** The time for a request to all scribes and for their answers. */
 const BROADCAST_MILLIS = 15;
 

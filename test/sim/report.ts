@@ -36,24 +36,21 @@ export function reportFailure(failed: RunResult, cores: Cores, limit = 60): stri
   const leftOut = shrink(failed, cores);
   const { lines } = replaySeed(seed, cores, limit, kind, leftOut);
   const numbers = [...leftOut].sort((left, right) => left - right);
+  const engine = cores.newDisk === undefined ? '' : ' --engine real';
   return [
     `seed ${seed} breaks ${violation?.message}`,
     `${faultCount - leftOut.size} of its ${faultCount} faults matter`,
     LEGEND,
     ...lines,
-    `repeat: npm run sim -- --seed ${seed} --kind ${kind} --leave-out '${numbers}' --verbose`,
+    `repeat: npm run sim -- --seed ${seed} --kind ${kind}${engine} --leave-out '${numbers}' --verbose`,
     `keep: { "seed": ${seed}, "kind": "${kind}", "leftOut": [${numbers}], "found": "${violation?.invariant}" } in test/seeds/kept.json`,
   ].join('\n');
 }
 
-/** Runs seeds 1 to `seeds`. Fails with the report of the first that breaks an invariant. */
-export const checkSeeds = (seeds: number, kind?: RunKind): RunResult[] =>
-  Array.from({ length: seeds }, (_, at) => {
-    const result = runSeed(at + 1, realCores, kind);
-    if (result.violation !== null) throw new Error(reportFailure(result, realCores));
+/** Runs the seeds. Fails with the report of the first that breaks an invariant. */
+export const checkSeeds = (seeds: readonly number[], kind: RunKind, cores = realCores): RunResult[] =>
+  seeds.map((seed) => {
+    const result = runSeed(seed, cores, kind);
+    if (result.violation !== null) throw new Error(reportFailure(result, cores));
     return result;
   });
-
-/** How often the runs took a branch, in all. */
-export const timesReached = (results: readonly RunResult[], branch: string): number =>
-  results.reduce((sum, { reached }) => sum + (reached.get(branch) ?? 0), 0);

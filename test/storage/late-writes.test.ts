@@ -15,10 +15,9 @@ import { DurableLog } from '../../src/journal.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { ControlGroup } from '../harness/control-group.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { budget } from '../harness/tier.ts';
 import { SEGMENT_BYTES } from './temporary.ts';
 
-const ROUNDS = budget(10, 100);
+const ROUNDS = 10;
 const DISK_MEBIBYTES = 256;
 /** A few blocks in flight take a quarter of a second. */
 const BYTES_PER_SECOND = 16 * 1024 * 1024;

@@ -26,8 +26,8 @@ import { readForwards } from '../../src/storage/log-reader.ts';
 import { CutWatch, LogState } from '../../src/storage/log-state.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ROOT } from '../harness/root.ts';
+import { rotation } from '../harness/rotation.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { budget } from '../harness/tier.ts';
 import { contentOf, LogScript } from './log-script.ts';
 import { formattedDirectory, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
@@ -91,7 +91,7 @@ test('a new log', async (context) => {
 
 test('every kind of read agrees with an array after random concurrent appends, truncations and restarts', async () => {
   const directory = temporaryDirectory();
-  const random = new Random(1);
+  const random = new Random(rotation.seed);
   const below = (bound: number): number => random.integer(0, bound);
   let first = 1;
   let made = 0;
@@ -114,7 +114,7 @@ test('every kind of read agrees with an array after random concurrent appends, t
     assert.equal(text(await log.get(first + at)), entries[at] ?? null);
     assert.equal(await log.get(first - 1), null);
   };
-  for (let run = 0; run < budget(4, 100); run += 1) {
+  for (let run = 0; run < 4; run += 1) {
     await using opened = await open(directory, { windowBytes: (run % 2) * MEBIBYTE });
     const log = opened.sublog(3);
     for (let round = 0; round < 25; round += 1) {
@@ -494,7 +494,7 @@ test('a view beside a writing process shows a consistent state with all acknowle
     'line',
   );
   const script = new LogScript();
-  for (let seen = 0; seen < 10 || acknowledged < budget(1200, 50_000); ) {
+  for (let seen = 0; seen < 10 || acknowledged < 1200; ) {
     assert.equal(writer.exitCode, null);
     const oldest = acknowledged;
     await using view = await DurableLog.openReadOnly({ directory });

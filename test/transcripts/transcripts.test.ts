@@ -26,7 +26,7 @@ describe('transcripts', () => {
       const played = play(text);
       assert.ok(expectationsIn(text) > 0, 'it expects nothing');
       if (process.env.UPDATE === '1') writeFileSync(path, played);
-      else assert.equal(text, played, 'stale: read what changed, then UPDATE=1 node scripts/test.mjs transcripts');
+      else assert.equal(text, played, 'stale: read what changed, then UPDATE=1 npm test -- transcripts');
     });
   }
 

@@ -15,7 +15,7 @@ import { encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage, framesBatches } from '../../src/wire/message.ts';
 import { fc } from '../harness/property.ts';
-import { budget } from '../harness/tier.ts';
+import { rotation } from '../harness/rotation.ts';
 import { message, messages } from './arbitraries.ts';
 import { forge, headBytesOf, resealed } from './frames.ts';
 import { BATCHES, MESSAGES, SAMPLES } from './samples.ts';
@@ -234,10 +234,10 @@ function assertCanonical(frame: Buffer): void {
 }
 
 // A fuzz test with frames whose lengths and checksum are right, but whose fields are distorted. The decoder must either
-// read such a frame or throw a ScriptoriumError. `npm run soak` tries a million frames.
+// read such a frame or throw a ScriptoriumError.
 
-const FRAMES = budget(50_000, 1_000_000);
-const SEED = 19;
+const FRAMES = 50_000;
+const SEED = rotation.seed;
 /** Byte values at the boundaries of lengths, counts and numbers. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff];
 

@@ -335,11 +335,6 @@ export class Cluster extends LocalCluster {
     this.#disk?.setSyncMillis(millis);
   }
 
-  /** Closes all connections that the calling process has to the servers through their relays. */
-  interrupt(): void {
-    for (const relay of this.#allRelays()) relay.interrupt(process.pid);
-  }
-
   /** Ends all partitions and slowdowns of the network. */
   heal(): void {
     for (const relay of this.#allRelays()) relay.heal();

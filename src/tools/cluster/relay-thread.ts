@@ -12,7 +12,7 @@ import type { Relay } from './relay.ts';
 import type { LinkSpeed } from './wire.ts';
 
 /** The methods with which a fault controls one relay. */
-export type RelayControl = Pick<Relay, 'cutOff' | 'slowDown' | 'interrupt' | 'heal'>;
+export type RelayControl = Pick<Relay, 'cutOff' | 'slowDown' | 'heal'>;
 
 /** A relay is known by `from`, the address at which it listens. */
 export interface RelayCall {
@@ -58,7 +58,6 @@ export class RelayThread {
     return {
       cutOff: (...args) => this.#call({ from, method: 'cutOff', args }),
       slowDown: (...args) => this.#call({ from, method: 'slowDown', args }),
-      interrupt: (...args) => this.#call({ from, method: 'interrupt', args }),
       heal: () => this.#call({ from, method: 'heal', args: [] }),
     };
   }

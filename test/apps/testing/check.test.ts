@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import fc from 'fast-check';
 import { type CheckOptions, checkMachine, MachineCheckError } from '../../../src/testing.ts';
+import { fc } from '../../harness/property.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import shop from './machines/shop-1.ts';
 

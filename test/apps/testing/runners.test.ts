@@ -11,8 +11,8 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { missing } from '../../harness/missing.ts';
 import { ROOT } from '../../harness/root.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { writeTree } from '../../harness/temporary.ts';
-import { budget } from '../../harness/tier.ts';
 
 const testFile = (runner: string, head: string): string => `
   import assert from 'node:assert/strict';
@@ -86,7 +86,7 @@ test('the test helpers work under node:test with a named import', { skip: missin
   assert.match(await run(files, 'env', 'WATCH_REPORT_DEPENDENCIES=1', NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
-for (const pool of budget(['threads'], ['forks', 'threads']))
+for (const pool of rotation.shareOf(['forks', 'threads']))
   test(`the test helpers work under vitest with two files at once in ${pool}`, async () => {
     const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED_BY_NAME) };
     const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];

@@ -9,7 +9,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { TYPED_QUERY } from '../../../src/apps/typed/format/calls.ts';
 import { type MachineType, machineClient, readState } from '../../../src/machine.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
+import { runHere } from '../../cli/in-process.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import { LONG, startCluster } from '../../node/worker/releases.ts';
 import { FIRST, SECOND } from './bank-releases.ts';
@@ -26,8 +26,7 @@ test('a dry run', async (context) => {
   writeFileSync(next, SECOND.replace('it.balance', 'null'));
   const place = ['--cluster', join(home, 'cluster.json')];
   writeFileSync(place[1]!, JSON.stringify(cluster.file));
-  const dryRun = (...flags: string[]) =>
-    scriptorium('upgrade-code', '--dry-run', '--machine', next, ...flags, ...place);
+  const dryRun = (...flags: string[]) => runHere('upgrade-code', '--dry-run', '--machine', next, ...flags, ...place);
   await context.test('refuses code under which a recent call fails', async () => {
     const refused = await dryRun();
     assert.equal(refused.code, 5, refused.stderr);

@@ -1,10 +1,10 @@
 /**
  * A cluster under load writes an encrypted archive to a store that fails. Then all its servers are destroyed. The
- * archive is restored to its end and to random indexes, and each state is compared with the answers that clients got.
+ * archive is restored to its end and to a random index, and each state is compared with the answers that clients got.
  */
 
 import assert from 'node:assert/strict';
-import { randomBytes, randomInt } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { mkdirSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -15,16 +15,17 @@ import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import type { Verified } from '../../../src/ops/operator/archive/verify.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { succeed } from '../../cli/program.ts';
+import { Random } from '../../../src/tools/stress/random.ts';
+import { succeedHere } from '../../cli/in-process.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { S3_ERRORS, type S3Fault, S3Proxy } from '../../harness/s3-proxy.ts';
 import { BUCKET, noS3Server, S3_KINDS, type S3Kind, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { budget } from '../../harness/tier.ts';
 import { killLeader } from '../survive.ts';
 
-const AWAY_MILLIS = budget(1000, 60_000);
-const PHASE_MILLIS = budget(500, 10_000);
-const RESTORES = budget(1, 20);
+const AWAY_MILLIS = 1000;
+const PHASE_MILLIS = 500;
+const random = new Random(rotation.seed);
 const machine = join(import.meta.dirname, 'chain-machine.js');
 
 const scratch = temporaryDirectory();
@@ -47,9 +48,9 @@ const archived = (cluster: Cluster, index: number): Promise<true> =>
 
 const WRITERS = 8;
 const COMMANDS = 4;
-const COMMAND_BYTES = budget(1024, 512);
+const COMMAND_BYTES = 1024;
 /** Leaves the processors to the servers. */
-const PAUSE_MILLIS = budget(200, 5);
+const PAUSE_MILLIS = 200;
 
 interface Acknowledged {
   readonly index: number;
@@ -116,13 +117,11 @@ interface FailingStore extends AsyncDisposable {
   set(condition: Condition): void;
 }
 
-const pick = <T>(among: readonly T[]): T => among[Math.floor(Math.random() * among.length)]!;
-
 const FAULTS: Record<Condition, () => S3Fault> = {
   good: () => 'none',
-  away: () => pick(['reset', 'reset', 'reset', 'silence']),
+  away: () => random.pick(['reset', 'reset', 'reset', 'silence']),
   slow: () => 'delay',
-  erring: () => (Math.random() < 0.5 ? 'none' : pick(S3_ERRORS)),
+  erring: () => (random.chance(0.5) ? 'none' : random.pick(S3_ERRORS)),
 };
 
 async function failingBucket(kind: S3Kind): Promise<FailingStore> {
@@ -162,7 +161,7 @@ function failingFolder(directory: string): FailingStore {
     set(condition) {
       clearInterval(flicker);
       link(condition !== 'away');
-      if (condition === 'erring') flicker = setInterval(() => link(Math.random() < 0.7), 2);
+      if (condition === 'erring') flicker = setInterval(() => link(random.chance(0.7)), 2);
     },
     [Symbol.asyncDispose]: async () => clearInterval(flicker),
   };
@@ -202,14 +201,14 @@ async function runAndDestroy(cluster: Cluster, load: ChainLoad, store: FailingSt
   await until('a snapshot in the archive', async () => (await progressOf(cluster))?.snapshotIndex || undefined);
   const { lastIndex } = load;
   await archived(cluster, lastIndex);
-  await pause(randomInt(PHASE_MILLIS));
+  await pause(random.integer(0, PHASE_MILLIS));
   for (const server of cluster.processes.values()) server.kill('SIGKILL');
   return lastIndex;
 }
 
 /** Resolves with the last index of the archive. */
 async function verify(store: FailingStore): Promise<number> {
-  const stdout = await succeed('archive', 'verify', store.url, ...keyFlags, '--json');
+  const stdout = await succeedHere('archive', 'verify', store.url, ...keyFlags, '--json');
   const { spans, checked } = JSON.parse(stdout) as Verified;
   assert.ok(spans.length === 1 && spans[0]?.first.index === 1 && checked.snapshots > 0, stdout);
   return spans.at(-1)?.last.index ?? 0;
@@ -231,16 +230,16 @@ async function restore(store: FailingStore, scribes: number, ...flags: readonly 
   });
 }
 
-for (const kind of budget<readonly ('folder' | S3Kind)[]>(['minio'], ['folder', ...S3_KINDS])) {
+for (const kind of rotation.shareOf(['folder', ...S3_KINDS] as const)) {
   const skip = kind !== 'folder' && noS3Server(kind);
   test(`writes continue while the archive's store (${kind}) fails, and restores give the acknowledged states`, {
     skip,
   }, async () => {
     await using store = kind === 'folder' ? failingFolder(scratch) : await failingBucket(kind);
-    const workerFlags = ['--archive', store.url, ...keyFlags, '--snapshot-log-mib', budget('1', '2')];
+    const workerFlags = ['--archive', store.url, ...keyFlags, '--snapshot-log-mib', '1'];
     let load!: ChainLoad;
     let reportedIndex = 0;
-    await Cluster.with({ scribes: budget(1, 3), workers: 2, machine, workerFlags }, async (cluster) => {
+    await Cluster.with({ scribes: 1, workers: 2, machine, workerFlags }, async (cluster) => {
       await archived(cluster, 1);
       load = new ChainLoad(await connect(cluster));
       reportedIndex = await runAndDestroy(cluster, load, store).finally(() => load.stop());
@@ -250,9 +249,7 @@ for (const kind of budget<readonly ('folder' | S3Kind)[]>(['minio'], ['folder', 
     const state = await restore(store, 3);
     // The archive may have entries whose answers the kill has cut off.
     if (lastIndex <= load.lastIndex) assert.equal(state, load.stateAt(lastIndex));
-    for (let round = 0; round < RESTORES; round++) {
-      const index = 1 + randomInt(reportedIndex);
-      assert.equal(await restore(store, 1, '--until', String(index)), load.stateAt(index), `until ${index}`);
-    }
+    const index = 1 + random.integer(0, reportedIndex);
+    assert.equal(await restore(store, 1, '--until', String(index)), load.stateAt(index), `until ${index}`);
   });
 }

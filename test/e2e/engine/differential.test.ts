@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { Guard } from '../../../src/apps/redis/exactness/table.ts';
 import { missing } from '../../harness/missing.ts';
-import { budget } from '../../harness/tier.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { type Outcome, type RunOptions, runDifferential } from './differential/run.ts';
 import { REDIS_SERVER } from './servers.ts';
 
@@ -36,8 +36,8 @@ function assertSame({ differences: [first], history }: Outcome): void {
 
 async function compareOn(program: string, context: TestContext): Promise<void> {
   let guards: readonly string[] = [];
-  for (let seed = 1; seed <= budget(1, 8); seed++) {
-    const outcome = await runDifferential({ program, seed, count: budget(4000, 25_000) });
+  for (const seed of rotation.shareOf(rotation.seeds(8), () => program)) {
+    const outcome = await runDifferential({ program, seed, count: 25_000 });
     assertSame(outcome);
     guards = [...outcome.policy.guards, ...outcome.policy.refused.keys()];
   }
@@ -46,9 +46,7 @@ async function compareOn(program: string, context: TestContext): Promise<void> {
   );
   // Which other guards there are depends on the server's version.
   assert.ok(guards.includes('sort'), `${guards}`);
-  // For the other server programs, only a soak shows that each guard is needed.
-  const showsNeed = program === REDIS_SERVER || budget(false, true);
-  for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => showsNeed && guards.includes(name)))
+  for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => guards.includes(name)))
     await context.test(`the contents differ only without the guard for ${without}`, async () => {
       const run = { program, seed: 1, ...control };
       const [guarded, unguarded] = await Promise.all([runDifferential(run), runDifferential({ ...run, without })]);
@@ -57,7 +55,7 @@ async function compareOn(program: string, context: TestContext): Promise<void> {
     });
 }
 
-describe('random commands that are replayed late give the same contents', { concurrency: true }, () => {
-  for (const program of new Set([REDIS_SERVER, 'redis-server-8.8', 'valkey-server-9.1']))
+describe('random commands that are replayed late give the same contents', () => {
+  for (const program of rotation.shareOf([...new Set([REDIS_SERVER, 'redis-server-8.8', 'valkey-server-9.1'])]))
     test(`on ${program}`, { skip: missing(program) }, (context) => compareOn(program, context));
 });

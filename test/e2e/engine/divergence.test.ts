@@ -1,15 +1,16 @@
 /** Tests that a Redis server which differs from the leader's is detected and rebuilt, and that equal ones are not. */
 import assert from 'node:assert/strict';
-import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
 import { pause } from '../../../src/base/clock.ts';
 import { lastIndex } from '../../../src/core/types.ts';
 import { readClusterLog } from '../../../src/net/rpc/log-reader.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { operate } from '../../cli/program.ts';
+import { Random } from '../../../src/tools/stress/random.ts';
+import { operate } from '../../cli/in-process.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { askOwnServer, NEEDS_REDIS, roles, sameState, serverOf, withEngine } from './servers.ts';
 
 const DIFFERS = /Redis server differs from the leader's/;
@@ -112,11 +113,15 @@ const COMMANDS = [
 ];
 const EXPIRING = ['l#', 'e#', 'z#', 'h#', 'x#'].map((key) => `PEXPIRE ${key} ~`);
 
+const random = new Random(rotation.seed);
+
 function randomCommand(): string[] {
-  const choices = randomInt(100) === 0 ? EXPIRING : COMMANDS;
-  return choices[randomInt(choices.length)]!.replaceAll('#', () => `${randomInt(3)}`)
-    .replaceAll('%', () => `${randomInt(600)}`)
-    .replaceAll('~', () => `${1 + randomInt([20, 2000, 20_000][randomInt(3)]!)}`)
+  const choices = random.chance(0.01) ? EXPIRING : COMMANDS;
+  return random
+    .pick(choices)
+    .replaceAll('#', () => `${random.integer(0, 3)}`)
+    .replaceAll('%', () => `${random.integer(0, 600)}`)
+    .replaceAll('~', () => `${1 + random.integer(0, random.pick([20, 2000, 20_000]))}`)
     .split(' ');
 }
 

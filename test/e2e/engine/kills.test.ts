@@ -1,6 +1,6 @@
 /**
  * Tests the Redis engine through changes of the leader, and through SIGKILL under load. The kills hit the leading
- * worker, its Redis server, both, and all processes (52 kills in a soak).
+ * worker, its Redis server, both, and all processes.
  */
 
 import assert from 'node:assert/strict';
@@ -12,14 +12,14 @@ import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
-import { budget, Throttle } from '../../harness/tier.ts';
+import { Throttle } from '../../harness/throttle.ts';
 import { askOwnServer, NEEDS_REDIS, roles, sameState, serverOf, withEngine } from './servers.ts';
 
 // Clients that write to a list, a stream and counters, and clients that read them. They record every answer.
 
 const WRITERS = 8;
 const READERS = 2;
-const RECONNECT_MILLIS = budget(100, 10);
+const RECONNECT_MILLIS = 100;
 /** Makes two writes, of which one depends on the time. */
 const SCRIPT = `local n = redis.call('INCR', 'scripted')
 local stamp = ARGV[1] .. '@' .. redis.call('TIME')[2]
@@ -153,7 +153,6 @@ async function inPieces(ask: (from: number) => Promise<Reply>): Promise<readonly
   }
 }
 
-const ROUNDS = budget(1, 13);
 const ANSWERS_BETWEEN = 8000;
 
 function killServer(cluster: Cluster, id: string): void {
@@ -188,11 +187,9 @@ test('R25: no write that was acknowledged or read is lost, whatever is killed', 
       await until('answers', () => (clients.answers >= wanted ? true : undefined));
     };
     try {
-      for (let round = 0; round < ROUNDS; round++) {
-        for (const kill of KILLS) {
-          const leader = await clients.throttle.fullDuring(goesOn().then(() => cluster.leader()));
-          await kill(cluster, leader.id);
-        }
+      for (const kill of KILLS) {
+        const leader = await clients.throttle.fullDuring(goesOn().then(() => cluster.leader()));
+        await kill(cluster, leader.id);
       }
       await clients.throttle.fullDuring(goesOn());
     } finally {
@@ -202,7 +199,7 @@ test('R25: no write that was acknowledged or read is lost, whatever is killed', 
     await clients.verify(await RedisClient.connect((await cluster.leader()).redis));
     const { logStart } = (await cluster.scribeStatus('a'))!;
     context.diagnostic(
-      `${ROUNDS * KILLS.length} kills, ${clients.answers} answers, a snapshot covers ${logStart.index} entries`,
+      `${KILLS.length} kills, ${clients.answers} answers, a snapshot covers ${logStart.index} entries`,
     );
   }),
 );

@@ -16,7 +16,6 @@ import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { missing } from '../../harness/missing.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
-import { budget } from '../../harness/tier.ts';
 import { askOwnServer, NEEDS_REDIS, roles, SOURCES, withEngine } from './servers.ts';
 
 const BIG_BYTES = 24 * 1024 * 1024;
@@ -87,16 +86,14 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
     ['learner', 'leader'],
     ['leader', 'leader'],
   ] as const;
-  // Over TLS, the slow readers below cover the first two cases. Only a soak repeats those cases with jobs.
-  for (const [through, stopped] of cluster.tls === undefined ? cases : cases.slice(budget(2, 0))) {
+  // Over TLS, the slow readers below cover the first two cases.
+  for (const [through, stopped] of cluster.tls === undefined ? cases : cases.slice(2)) {
     await context.test(`no job is lost through the ${through} when the ${stopped} stops`, async () => {
-      for (let round = 0; round < budget(1, 3); round++) {
-        const workers = await roles(cluster);
-        await restartUnderJobs(cluster, workers[through].redis, workers[stopped].id);
-      }
+      const workers = await roles(cluster);
+      await restartUnderJobs(cluster, workers[through].redis, workers[stopped].id);
     });
   }
-  for (const [through, stopped] of cases.slice(0, budget(2, 3))) {
+  for (const [through, stopped] of cases.slice(0, 2)) {
     await context.test(`a slow reader at the ${through} gets a big reply when the ${stopped} stops`, async () => {
       const workers = await roles(cluster);
       await restartUnderSlowReader(cluster, workers[through].redis, workers[stopped].id);
@@ -155,11 +152,10 @@ test('planned stops of workers lose no Redis reply over TLS', NEEDS_REDIS, (cont
 // Sidekiq runs jobs through rolling restarts of all workers. It takes a job with `BRPOP`, so every lost reply would
 // be a lost job.
 
-const JOBS = budget(500, 5000);
-const ROUNDS = budget(1, 10);
-const WORKERS = budget(2, 3);
+const JOBS = 500;
+const WORKERS = 2;
 /** Jobs are enqueued from shortly before each stop, so that the stop hits both busy and blocked consumers. */
-const JOBS_PER_STOP = Math.ceil(JOBS / (ROUNDS * WORKERS));
+const JOBS_PER_STOP = Math.ceil(JOBS / WORKERS);
 const SCRIPT = join(SOURCES, 'applications', 'sidekiq.rb');
 
 test('rolling restarts lose no job of Sidekiq', { skip: NEEDS_REDIS.skip || missing('sidekiq') }, (context) =>
@@ -185,18 +181,16 @@ test('rolling restarts lose no job of Sidekiq', { skip: NEEDS_REDIS.skip || miss
         (await client.call('SCARD', 'processes')) === WORKERS ? true : undefined,
       );
       client.close();
-      for (let round = 1; round <= ROUNDS; round++) {
-        for (const [position, { id }] of cluster.workers.entries()) {
-          const before = done().length;
-          const enqueued = enqueue(position + 1, JOBS_PER_STOP);
-          await until('jobs that are done', () => (done().length > before + 10 ? true : undefined));
-          await cluster.process(id).stop();
-          await cluster.startWorker(id);
-          await until(`${id} to be ready`, async () =>
-            (await cluster.workerStatus(id))?.notReady === null ? true : undefined,
-          );
-          await enqueued;
-        }
+      for (const [position, { id }] of cluster.workers.entries()) {
+        const before = done().length;
+        const enqueued = enqueue(position + 1, JOBS_PER_STOP);
+        await until('jobs that are done', () => (done().length > before + 10 ? true : undefined));
+        await cluster.process(id).stop();
+        await cluster.startWorker(id);
+        await until(`${id} to be ready`, async () =>
+          (await cluster.workerStatus(id))?.notReady === null ? true : undefined,
+        );
+        await enqueued;
       }
       await until('all jobs', () => (new Set(done()).size === JOBS ? true : undefined));
       context.diagnostic(`${done().length - JOBS} of ${JOBS} jobs were done twice`);

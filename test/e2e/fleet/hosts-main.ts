@@ -1,4 +1,4 @@
-/** `npm run e2e -- fleet-hosts [DELAY_MILLIS]`, as root: keeps three fresh hosts up, to try `fleet` on them by hand. */
+/** Usage: `hosts-main.js [DELAY_MILLIS]`, as root. Keeps three fresh hosts up, to try `fleet` on them by hand. */
 import { Hosts } from './hosts.ts';
 import { isolate } from './shell.ts';
 

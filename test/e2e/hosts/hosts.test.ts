@@ -12,11 +12,11 @@ import { PROGRAM, ServerProcess } from '../../../src/tools/cluster/server-proces
 import { until } from '../../../src/tools/cluster/until.ts';
 import { succeedHere } from '../../cli/in-process.ts';
 import { ROOT } from '../../harness/root.ts';
-import { budget } from '../../harness/tier.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { fileOn } from '../../manual/snippets.ts';
 import { outputOf, project } from '../../platforms/programs.ts';
 import { isolate } from '../fleet/shell.ts';
-import { type HostNumber, NAMINGS, type Naming, NEEDS_NAMESPACES, Network } from './network.ts';
+import { type HostNumber, NAMINGS, NEEDS_NAMESPACES, Network } from './network.ts';
 
 // Carries out the commands of docs/guides/several-hosts.md, each on the host where the guide has it run.
 
@@ -296,7 +296,7 @@ async function tryAll(hosts: Hosts): Promise<void> {
   assert.match(await hosts.runSnippet(), /^a majority has fsynced entry \d+$/);
 }
 
-for (const naming of budget<readonly Naming[]>(['names'], NAMINGS))
+for (const naming of rotation.shareOf(NAMINGS))
   test(`the guide for several hosts works with ${naming}`, NEEDS_NAMESPACES, async () => {
     const scratch = scratchDirectory();
     const network = new Network(naming);

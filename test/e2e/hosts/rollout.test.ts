@@ -13,17 +13,17 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { randomHex } from '../../../src/base/random.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { budget } from '../../harness/tier.ts';
+import { runHere } from '../../cli/in-process.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { isolate, sh } from '../fleet/shell.ts';
 import { GROUP_NAME, type HostNumber, NEEDS_NAMESPACES, Network } from './network.ts';
 
 const ADMIN_PORT = 7190;
 const WRITERS = 2;
-const WRITER_PAUSE_MILLIS = budget(200, 50);
+const WRITER_PAUSE_MILLIS = 200;
 const LONG_MILLIS = 120_000;
 
 /** The ways to replace a host: whether the old host ends before the new host starts, and how the old host ends. */
@@ -33,8 +33,8 @@ const WAYS = [
   { isOldFirst: true, how: 'stops' },
   { isOldFirst: false, how: 'vanishes' },
 ] as const;
-/** From the fourth replacement on, the old host is itself a replacement. A soak replaces all hosts twice over. */
-const REPLACEMENTS = budget(WAYS.length, 6);
+/** From the fourth replacement on, the old host is itself a replacement. */
+const REPLACEMENTS = WAYS.length;
 
 type Listing = 'one DNS name' | 'lists of addresses';
 
@@ -75,7 +75,7 @@ class Operator {
     const args = [
       ...['node', '--dir', join(this.#disks, String(host)), '--machine', 'scriptorium/logs', '--allow-buffered'],
       ...[...listed, '--secret-file', this.secretFile, '--admin', `0.0.0.0:${ADMIN_PORT}`],
-      ...budget(['--segment-mebibytes', '16'], []),
+      ...['--segment-mebibytes', '16'],
     ];
     const logFile = join(this.#disks, `${host}.log`);
     this.#nodes.set(host, await ServerProcess.start(args, { within: this.#network.on(host), logFile }));
@@ -165,7 +165,7 @@ async function replaceAll(operator: Operator): Promise<void> {
     found.set(index, Buffer.from(bytes).toString());
   assert.deepEqual(found, acknowledged);
   const cluster = ['--peers', hosts.map(addressOf).join(), '--secret-file', operator.secretFile];
-  const { members } = JSON.parse((await scriptorium('members', 'list', '--json', ...cluster)).stdout);
+  const { members } = JSON.parse((await runHere('members', 'list', '--json', ...cluster)).stdout);
   assert.deepEqual(
     members.map(({ address, part }: { address: string; part: string }) => `${part} ${address}`).sort(),
     hosts.map((host) => `voter ${addressOf(host)}`),
@@ -174,7 +174,7 @@ async function replaceAll(operator: Operator): Promise<void> {
 
 if (!NEEDS_NAMESPACES.skip) await isolate(import.meta.filename);
 
-for (const listing of budget<readonly Listing[]>(['one DNS name'], ['one DNS name', 'lists of addresses']))
+for (const listing of rotation.shareOf<Listing>(['one DNS name', 'lists of addresses']))
   test(`with ${listing}, all hosts are replaced under load, and no acknowledged write is lost`, {
     ...NEEDS_NAMESPACES,
   }, async () => {

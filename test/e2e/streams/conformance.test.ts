@@ -1,10 +1,10 @@
-/** Runs the public conformance suite of Durable Streams against a learner, and in a soak also against the leader. */
+/** Runs the public conformance suite of Durable Streams against a worker's HTTP port. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { withCluster } from '../../harness/cluster.ts';
-import { budget } from '../../harness/tier.ts';
+import { rotation } from '../../harness/rotation.ts';
 
 /** The number of tests in the suite, without those for subscriptions, which it skips by default. */
 const TESTS = 332;
@@ -16,7 +16,7 @@ interface Report {
   }[];
 }
 
-async function runSuite(address: string, parity: number): Promise<{ passed: number; failures: string[] }> {
+async function runSuite(address: string): Promise<{ passed: number; failures: string[] }> {
   const options = {
     root: import.meta.dirname,
     include: ['suite.js'],
@@ -28,7 +28,7 @@ async function runSuite(address: string, parity: number): Promise<{ passed: numb
     import { startVitest } from '${import.meta.resolve('vitest/node')}';
     await startVitest('test', [], { ...${JSON.stringify(options)}, reporters: ['json'], testTimeout: 20_000 });`;
   const vitest = spawn(process.execPath, ['--input-type=module', '--eval', program], {
-    env: { ...process.env, STREAMS_URL: `http://${address}`, STREAMS_PARITY: String(parity) },
+    env: { ...process.env, STREAMS_URL: `http://${address}` },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const { numPassedTests, testResults } = JSON.parse(await text(vitest.stdout)) as Report;
@@ -39,10 +39,10 @@ async function runSuite(address: string, parity: number): Promise<{ passed: numb
   return { passed: numPassedTests, failures };
 }
 
-test('the HTTP port passes the conformance suite of Durable Streams', () =>
-  withCluster({ scribes: budget(1, 3), workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
-    const leader = await cluster.leader();
-    const workers = cluster.workers.filter(({ id }) => budget(id !== leader.id, true));
-    const results = await Promise.all(workers.map(({ http }, position) => runSuite(http, position)));
-    for (const result of results) assert.deepEqual(result, { passed: TESTS, failures: [] });
-  }));
+for (const role of rotation.shareOf(['learner', 'leader']))
+  test(`the HTTP port of a ${role} passes the conformance suite of Durable Streams`, () =>
+    withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
+      const leader = await cluster.leader();
+      const { http } = role === 'leader' ? leader : cluster.workers.find(({ id }) => id !== leader.id)!;
+      assert.deepEqual(await runSuite(http), { passed: TESTS, failures: [] });
+    }));

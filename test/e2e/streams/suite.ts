@@ -2,12 +2,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { runConformanceTests } from '@durable-streams/server-conformance-tests';
 
-// The suite names its streams after the current millisecond. Two runs share a cluster, so one run gets the even
-// milliseconds and the other the odd ones.
-const { now } = Date;
-const parity = Number(process.env.STREAMS_PARITY);
-Date.now = () => Math.floor(now() / 2) * 2 + parity;
-
 // Some tests wait for a long poll to end, but for less than 30 s. The reference server gets a shorter timeout too.
 const shortened = (url: string | URL | Request) =>
   typeof url === 'string' && url.includes('live=long-poll') ? `${url}&timeout=4` : url;

@@ -28,8 +28,10 @@ export const blockOn = (page: string, words: string): string =>
     .sort((left, right) => left.length - right.length)
     .find((text) => text.includes(words)) ?? assert.fail(`${page} has no shell block with "${words}"`);
 
-export const FOLDERS = ['hosts', 'machines', 'measuring', 'storage'] as const;
-
-/** Returns the text of each script in a folder, by its name. */
-export const scriptsIn = (folder: (typeof FOLDERS)[number]): ReadonlyMap<string, string> =>
-  new Map(readdirSync(join(SOURCES, folder)).map((name) => [name, readFileSync(join(SOURCES, folder, name), 'utf8')]));
+/** The text of each script, by its path, such as `storage/logs.sh`. Every shell script in a subfolder is one. */
+export const SCRIPTS: ReadonlyMap<string, string> = new Map(
+  readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
+    .filter((path) => /\/.*\.sh$/.test(path))
+    .sort()
+    .map((path) => [path, readFileSync(join(SOURCES, path), 'utf8')]),
+);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ROOT } from '../../harness/root.ts';
 import { MANUAL } from '../pages.ts';
-import { blockOn, blocksOn, FOLDERS, REFERENCE, scriptsIn } from './blocks.ts';
+import { blockOn, blocksOn, REFERENCE, SCRIPTS } from './blocks.ts';
 
 /** The pages that another test follows from their first command to their last. */
 const FOLLOWED_BY = {
@@ -36,7 +36,7 @@ const commandsOf = (block: string): string[] =>
     .split('\n')
     .map((line) => line.replace(/ #.*/, '').replace(/^npx /, '').trim());
 
-const scripts = FOLDERS.flatMap((folder) => [...scriptsIn(folder).values()]).join('\n');
+const scripts = [...SCRIPTS.values()].join('\n');
 const callers = CALLERS.map((file) => readFileSync(join(ROOT, 'test', file), 'utf8')).join('\n');
 const named = [...scripts.matchAll(REFERENCE), ...callers.matchAll(CALL)].map(([, page, words]) =>
   blockOn(page!, words!),

@@ -8,10 +8,9 @@ import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { sh } from '../../../src/tools/fleet/shell.ts';
-import { isolate, TIED } from '../../e2e/fleet/shell.ts';
-import { NEEDS_NAMESPACES, Network } from '../../e2e/hosts/network.ts';
-import { missing } from '../../harness/missing.ts';
-import { blockOn, type FOLDERS, REFERENCE, SOURCES, scriptsIn } from './blocks.ts';
+import { TIED } from '../../e2e/fleet/shell.ts';
+import { Network } from '../../e2e/hosts/network.ts';
+import { blockOn, REFERENCE, SOURCES } from './blocks.ts';
 import { writeProject } from './project.ts';
 
 /** The names of the hosts 10.0.0.1, 10.0.0.2 and so on. A script starts on the first host. */
@@ -25,7 +24,7 @@ const HOSTS = [
 
 /** The manual waits in endless loops. Killing the script lets the failure show what was printed. */
 const TIMEOUT_MILLIS = 840_000;
-const SHOWN_CHARACTERS = 6000;
+const SHOWN_CHARACTERS = 1500;
 
 /**
  * Makes the two changes that every block needs. The hosts share a file system, so absolute paths move into each host's
@@ -40,7 +39,8 @@ function forTestHosts(block: string): string {
   return changed.trimEnd();
 }
 
-async function run(script: string): Promise<void> {
+/** Runs a script, and fails with the end of its output unless it succeeds. This process must have called `isolate`. */
+export async function runScript(script: string): Promise<void> {
   const commands = script.replaceAll(REFERENCE, (_, page, words) => sh`block ${forTestHosts(blockOn(page, words))}`);
   const folder = writeProject(HOSTS.map(([name]) => name));
   const network = new Network('IPv4');
@@ -60,30 +60,9 @@ async function run(script: string): Promise<void> {
   let printed = '';
   shell.stdout.setEncoding('utf8').on('data', (text: string) => {
     printed += text;
-    if ('SCRIPTS' in process.env) process.stdout.write(text);
   });
   const [code] = await once(shell, 'close');
   network.remove();
+  console.log(printed);
   assert.ok(code === 0, `the script has ended with ${code}, after:\n${printed.slice(-SHOWN_CHARACTERS)}`);
-}
-
-/**
- * Returns a test for each script in the folders. A script's first line is its title, and its line `# Needs:` lists its programs.
- * `SCRIPTS=shards,logs` runs only the scripts whose names begin so, and prints their output.
- * @param program - The calling test file, which is started again in namespaces of its own.
- */
-export async function prepareScripts(program: string, ...folders: (typeof FOLDERS)[number][]) {
-  if (!NEEDS_NAMESPACES.skip) await isolate(program);
-  const starts = (process.env.SCRIPTS ?? '').split(',');
-  const chosen = folders
-    .flatMap((folder) => [...scriptsIn(folder)])
-    .filter(([name]) => starts.some((start) => name.startsWith(start)));
-  return chosen.map(([name, script]) => {
-    const programs = /^# Needs: (.*)/m.exec(script)?.[1]?.split(' ') ?? [];
-    return {
-      title: `${name}: ${/^# (.*)/.exec(script)![1]}`,
-      skip: NEEDS_NAMESPACES.skip || (programs.map(missing).find(Boolean) ?? false),
-      run: () => run(script),
-    };
-  });
 }

@@ -19,7 +19,7 @@ import type { CertifiedName } from '../../../src/net/tls/certified-name.ts';
 import { Credentials } from '../../../src/net/tls/credentials.ts';
 import type { CertificateWithKey } from '../../../src/net/tls/issue.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
-import { budget } from '../../harness/tier.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { MESSAGES } from '../../wire/samples.ts';
 import { certified, newAuthority, writeCertificate } from '../tls/certified.ts';
 import { LinkNode, type NodeOptions } from './link-nodes.ts';
@@ -272,10 +272,10 @@ test('servers with optional certificates connect to servers with and without cer
 
 // Fuzzing: callers without a certificate of the cluster connect to a port that requires such a certificate.
 
-const CALLERS = budget(2000, 100_000);
-/** Callers of each kind that do a full handshake, for every 48 cheap callers. In all: 4 %, and 40 % in a soak. */
-const WHOLE_HANDSHAKES = budget(1, 16);
-const SEED = 7;
+const CALLERS = 2000;
+/** Callers of each kind that do a full handshake, for every 48 cheap callers. They are 4 % of all callers. */
+const WHOLE_HANDSHAKES = 1;
+const SEED = rotation.seed;
 /** The start of a TLS record with a ClientHello. */
 const TLS_RECORD = [0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3];
 

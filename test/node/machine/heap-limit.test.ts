@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { missing } from '../../harness/missing.ts';
-import { budget } from '../../harness/tier.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { outputOf } from '../../platforms/programs.ts';
 
 const PROGRAM = join(import.meta.dirname, 'fill-heap.js');
@@ -17,7 +17,7 @@ const COMMANDS: Record<string, (node: string) => string[]> = {
   '--max-heap-size': (node) => [node, '--max-heap-size=160', '--max-semi-space-size=32', PROGRAM],
 };
 
-for (const node of budget(['node', 'node24'], ['node', 'node24', 'node26']))
+for (const node of rotation.shareOf(['node', 'node24', 'node26']))
   for (const [way, commandFor] of Object.entries(COMMANDS))
     test(`M15: ${node} notices a full heap if ${way} enlarges the young generation`, {
       skip: missing(node),

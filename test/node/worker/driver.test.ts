@@ -65,7 +65,7 @@ class Driven {
       host,
       metrics: new WorkerMetrics(this.clock),
       clock: this.clock,
-      random: Math.random,
+      random: () => 0.5,
       loggedClock: new LoggedClock(this.clock),
       log: silentLogger,
       links: linksThrough((send) => this.#sent.push(send)),

@@ -21,7 +21,7 @@ import { createRig } from '../../harness/cluster.ts';
 import { ask, sell } from './seat-cluster.ts';
 
 // These helpers make servers and clients in this process look like the previous build, by rewriting the protocol number
-// in their handshakes and statuses. `npm run e2e -- upgrade` runs the real previous build.
+// in their handshakes and statuses. e2e/upgrade/upgrade.test.ts runs the real previous build.
 
 function withOlderStatus(frame: Uint8Array): Uint8Array {
   const reply = peekFrameType(frame) === FRAME_TYPES.statusReply ? decodeReply(frame) : null;

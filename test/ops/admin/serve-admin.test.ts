@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { serveAdmin } from '../../../src/index.ts';
 import { type AlarmKind, counter, type ServiceFactory } from '../../../src/service.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
+import { runHere } from '../../cli/in-process.ts';
 import { createRig, startRig } from '../../harness/cluster.ts';
 import { parseExposition } from './exposition-parser.ts';
 
@@ -57,7 +57,7 @@ test("a user's service appears in the metrics, the dashboard, `status` and `chec
   const admin = await serveAdmin(worker, { host, port: 0 });
   context.after(() => admin.close());
   const get = async (path: string): Promise<string> => await (await fetch(`http://${admin.address}${path}`)).text();
-  const run = async (command: string) => (await scriptorium(command, '--peers', rig.contacts.scribes.join())).stdout;
+  const run = async (command: string) => (await runHere(command, '--peers', rig.contacts.scribes.join())).stdout;
 
   const metrics = await get('/metrics');
   assert.match(metrics, /^mail_sent_total 3$/m);

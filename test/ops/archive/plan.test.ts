@@ -23,14 +23,13 @@ import { prune } from '../../../src/ops/archive/prune.ts';
 import { historyFrom, historyOfOneCode } from '../../../src/ops/operator/archive/history.ts';
 import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
 import { fc } from '../../harness/property.ts';
-import { budget } from '../../harness/tier.ts';
 import { SNAPSHOT } from '../../wire/samples.ts';
 import { sourceOf } from '../operator/snapshot-sources.ts';
 import { batchesOf, temporaryArchive } from './archives.ts';
 import { listingOf } from './listing.ts';
 
 const END = 24;
-const RUNS = { numRuns: budget(300, 20_000) };
+const RUNS = { numRuns: 300 };
 const from = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, at) => first + at);
 /** Pairs of entries share a time, and odd times have no entry. */
 const millisOf = (index: number): number => 2 * Math.ceil(index / 2);

@@ -8,13 +8,13 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { openStore } from '../../../src/ops/archive/store/open.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { S3Proxy } from '../../harness/s3-proxy.ts';
-import { BUCKET, noS3Server, S3_KINDS, type S3Kind, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
+import { BUCKET, noS3Server, S3_KINDS, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { budget } from '../../harness/tier.ts';
 import { ALL, checkContract, keysOf } from './store-contract.ts';
 
-for (const kind of budget<readonly S3Kind[]>(['minio'], S3_KINDS))
+for (const kind of rotation.shareOf(S3_KINDS))
   test(`${kind} fulfils the store contract`, { skip: noS3Server(kind) }, async (context) => {
     await using server = await startS3Server(kind);
     useEndpoint(server.endpoint);

@@ -9,6 +9,7 @@ import { readClusterLog } from '../../../src/net/rpc/log-reader.ts';
 import { listSnapshots, readSnapshot } from '../../../src/net/rpc/snapshots.ts';
 import { type CommittedOptions, committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
 import type { WorkerNodeOptions } from '../../../src/start-worker.ts';
+import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 
@@ -68,6 +69,52 @@ test('a feed', async (context) => {
     assert.deepEqual(await read({ from: id.index + 1, onSnapshot }), ['d']);
     assert.deepEqual(states, [[id.index, ['a', 'b', 'c']]]);
   });
+});
+
+test('a feed can start at a point in time, unless compaction has dropped commands since then', async (context) => {
+  const { where, worker, write, read } = await start(context);
+  const timeOfLast = async (): Promise<number> => {
+    let millis = 0;
+    for await (const { timestampMillis } of committedCommands(where)) millis = timestampMillis;
+    return millis;
+  };
+  await write('a');
+  const since = (await timeOfLast()) + 1;
+  // Commands can share a millisecond of the log's time. Only the last `b` is later than `a`.
+  do await write('b');
+  while ((await timeOfLast()) < since);
+  await write('c');
+  assert.deepEqual(await read({ since: new Date(since) }), ['b', 'c']);
+  await worker.takeSnapshot({ compact: true });
+  await assert.rejects(read({ since }), { code: 'RANGE_GONE' });
+  assert.deepEqual(await read({ since: Date.now() + 60_000 }), []);
+});
+
+test('C01: a feed delivers a retried call once, although the call is in the log twice', async (context) => {
+  const rig = await startRig(context);
+  const advertise = await rig.addressOf('relay');
+  const relay = await Relay.start(advertise, await rig.addressOf('w1'));
+  context.after(() => relay.close());
+  const worker = await rig.startWorker('w1', { machine: MACHINE, advertise });
+  await using client = await api.Client.connect({ workers: [advertise] });
+  const propose = (text: string) => client.propose(Buffer.from(text), { deadlineMillis: 600_000 });
+  const first = await propose('first');
+
+  relay.cutOff([process.pid], 'from-server');
+  const retried = propose('retried');
+  const state = async (): Promise<string> => textOf(await worker.read(Buffer.from('all'), { deadlineMillis: 600_000 }));
+  await until('the command to be applied', async () => (await state()).includes('retried') || undefined);
+  relay.interrupt(process.pid);
+  relay.heal();
+  const answers = [first, await retried, await propose('last')];
+
+  const delivered: number[] = [];
+  for await (const { index } of committedCommands(rig.contacts)) delivered.push(index);
+  assert.deepEqual(
+    delivered,
+    answers.map(({ index }) => index),
+  );
+  assert.ok(answers[2]!.index > answers[1]!.index + 1, 'the retry has an entry of its own');
 });
 
 test('a live feed that compaction overtakes continues from the snapshot, without gap or repeat', async (context) => {

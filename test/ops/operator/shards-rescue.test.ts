@@ -21,8 +21,8 @@ import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
 import { createCluster } from '../../../src/ops/operator/files/cluster-file.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
 import type { LaunchOptions } from '../../../src/start-worker.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { runHere } from '../../cli/in-process.ts';
 import { startRig } from '../../harness/cluster.ts';
 
 const SHARDS = [1, 2];
@@ -105,7 +105,7 @@ test('the archive of shard 0 applies to all shards, and a restore brings all bac
     };
     assert.deepEqual([await countIn('seats/0'), await countIn('seats/1')], [1, 2]);
     await assert.rejects(countIn('seats'), /name one of seats\/0 to seats\/1/);
-    const replayed = await scriptorium('replay', '--from', url, '--machine', 'scriptorium/logs', '--shard', 'seats/1');
+    const replayed = await runHere('replay', '--from', url, '--machine', 'scriptorium/logs', '--shard', 'seats/1');
     assert.match(replayed.stdout, /applied [1-9]\d* commands/, replayed.stderr);
   });
   await context.test('the history of a deleted machine stays until it is pruned', async () => {
@@ -137,7 +137,7 @@ test('the archive of shard 0 applies to all shards, and a restore brings all bac
   await rig.stopAll();
   await context.test('`replay --dir` finds a shard by its name', async () => {
     const flags = ['--dir', rig.pathOf('s0'), '--allow-buffered', '--machine', 'scriptorium/logs', '--json'];
-    const { code, stdout, stderr } = await scriptorium('replay', ...flags, '--shard', 'seats/1');
+    const { code, stdout, stderr } = await runHere('replay', ...flags, '--shard', 'seats/1');
     assert.equal(code, 0, stderr);
     assert.ok(JSON.parse(stdout).commands > 0);
     assert.doesNotMatch(stderr, /only shard 0/);

@@ -20,8 +20,8 @@ import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-
 import { withCutMark } from '../../../src/storage/cut-mark.ts';
 import { inspectDirectory } from '../../../src/storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
-import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { decodeBatch, encodeConfigurationBatch } from '../../../src/wire/batch/batch.ts';
+import { runHere } from '../../cli/in-process.ts';
 import { start } from '../../cli/program.ts';
 import { alter } from '../../e2e/inspection.ts';
 import { mountMemory } from '../../harness/mount.ts';
@@ -129,7 +129,7 @@ test('P31 R24: recovery copies the snapshot at which a log begins from any disk 
   damage(a, BLOCKS[1]!);
   const plan = await planRecovery([a, b], false);
   assert.deepEqual([plan.chosen.directory, plan.snapshot?.directory], [a, b]);
-  const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--from', b);
+  const { stdout } = await runHere('unsafe-recover', '--from', a, '--from', b);
   assert.match(
     stdout,
     new RegExp(`a snapshot of entries 1 to 5 would be taken from ${b}\n.* entries 6 to ${ENTRIES}\n`),
@@ -160,7 +160,7 @@ test('P31 R31: the new log ends before an entry that no disk can read', async ()
   for (const directory of directories) await flip(directory, 5);
   const plan = await planRecovery(directories, false);
   assert.deepEqual(plan.through, { index: 4, term: 2 });
-  const { stdout } = await scriptorium('unsafe-recover', ...directories.flatMap((directory) => ['--from', directory]));
+  const { stdout } = await runHere('unsafe-recover', ...directories.flatMap((directory) => ['--from', directory]));
   assert.match(stdout, new RegExp(`can read entry 5: it would be lost, with all later entries up to ${ENTRIES}`));
   assert.match(stdout, new RegExp(`--confirm-plan ${plan.confirmation}`));
   const into = temporaryDirectory();
@@ -199,7 +199,7 @@ test('P31 R31: recovery prefers the log with the committed entries to the log wi
   const plan = await planRecovery([a, b], false);
   assert.equal(plan.chosen.identity.scribeId, 'a');
   assert.deepEqual(plan.missing, [{ index: 4, term: 3, knownBy: 'b' }]);
-  const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--from', b);
+  const { stdout } = await runHere('unsafe-recover', '--from', a, '--from', b);
   assert.match(stdout, /entry 4 of term 3, which b knows to be committed, is not in that log/);
   const into = temporaryDirectory();
   await recover(plan, into, false);
@@ -291,7 +291,7 @@ test('P31: recovery with the archive', async (context) => {
   await context.test('requires the archive that the log names, unless --without-archive is given', async () => {
     await appendMembers(a, { scribes: lost.file.scribes, archive: { url: temporaryDirectory() } });
     await assert.rejects(planRecovery([a], false), { code: 'RANGE_GONE', message: /--without-archive/ });
-    const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--without-archive');
+    const { stdout } = await runHere('unsafe-recover', '--from', a, '--without-archive');
     assert.match(stdout, /no archive would be used.*--confirm-plan/s);
   });
 });
@@ -357,7 +357,7 @@ test('P31 S46: a recovery that is killed during the copy leaves no cluster, and 
   child.kill('SIGKILL');
   await ended;
   assert.ok(!existsSync(join(into, 'cluster.json')), 'the copy was over before the signal came');
-  const again = await scriptorium(...copying);
+  const again = await runHere(...copying);
   assert.equal(again.code, 3, again.stderr);
   assert.match(again.stderr, /has not finished/);
   const plan = await planRecovery([from], false);

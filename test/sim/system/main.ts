@@ -1,7 +1,6 @@
-/** Runs seeds of the whole system: `node dist/test/sim/system/main.js [scenarios] [--seed 1] [--seeds 1] [--trace]`. */
+/** Runs seeds of the whole system: `npm run sim -- system [SCENARIO …] [--seed 1] [--seeds 1] [--trace]`. */
 import { parseArgs } from 'node:util';
-import { loadShipped } from './edges/code.ts';
-import { runSystem } from './run.ts';
+import { runTask } from './run.ts';
 import { SCENARIOS, type ScenarioName } from './scenarios.ts';
 
 const { values, positionals } = parseArgs({
@@ -9,11 +8,10 @@ const { values, positionals } = parseArgs({
   options: { seed: { type: 'string' }, seeds: { type: 'string' }, trace: { type: 'boolean' } },
 });
 const first = Number(values.seed ?? 1);
-const shipped = await loadShipped();
 for (const scenario of (positionals.length > 0 ? positionals : Object.keys(SCENARIOS)) as ScenarioName[])
   for (let seed = first; seed < first + Number(values.seeds ?? 1); seed++) {
     const before = process.cpuUsage();
-    const { violation, trace, events } = await runSystem(shipped, scenario, seed);
+    const { violation, trace, events } = await runTask({ scenario, seed });
     const { user, system } = process.cpuUsage(before);
     if (values.trace) console.log(trace.join('\n'));
     const cost = `${events} events, ${Math.round((user + system) / 1000)} ms`;

@@ -7,27 +7,31 @@
  * A scenario (scenarios.ts) is an asynchronous script that starts a cluster, applies load and faults, and checks the
  * result. This file runs one scenario with one seed.
  */
-import type { Violation } from '../violation.ts';
+import type { Patch } from '../mutants/patched-core.ts';
 import { loadShipped, type Shipped } from './edges/code.ts';
 import { SCENARIOS, type ScenarioName } from './scenarios.ts';
 import { World } from './world.ts';
 
+export interface Task {
+  readonly scenario: ScenarioName;
+  readonly seed: number;
+  /** The bugs to put into the code. Default: none. */
+  readonly patches?: readonly Patch[];
+}
+
+/** Plain data, so that it can be sent to another thread. */
 export interface Outcome {
-  readonly violation: Violation | null;
+  readonly violation: { readonly invariant: string; readonly message: string } | null;
   readonly trace: readonly string[];
   readonly events: number;
 }
 
-export async function runSystem(shipped: Shipped, scenario: ScenarioName, seed: number): Promise<Outcome> {
-  const world = new World(seed, shipped);
-  const violation = await world.run(() => SCENARIOS[scenario](world));
+let unchanged: Promise<Shipped> | undefined;
+
+export async function runTask({ scenario, seed, patches }: Task): Promise<Outcome> {
+  if (patches === undefined) unchanged ??= loadShipped();
+  const world = new World(seed, await (patches === undefined ? unchanged! : loadShipped(patches)));
+  const broken = await world.run(() => SCENARIOS[scenario](world));
+  const violation = broken && { invariant: broken.invariant, message: broken.message };
   return { violation, trace: world.trace, events: world.events };
-}
-
-let unchanged: Shipped | undefined;
-
-/** A run without mutants, as the task of a thread. */
-export async function runShipped([scenario, seed]: [ScenarioName, number]): Promise<Outcome> {
-  unchanged ??= await loadShipped();
-  return await runSystem(unchanged, scenario, seed);
 }

@@ -25,6 +25,9 @@ const CALLERS = 1000;
 const WARM_CALLS = 300_000;
 const SAMPLED_CALLS = 100_000;
 const SINGLE_WRITES = 1000;
+const COUNTED_WRITES = 200;
+/** The shortest timer of a write's path is the journal's: it writes a seal when it has been idle for 5 ms. */
+const MAX_PAUSE_MILLIS = 4;
 
 const machine = new URL('answering-machine.js', import.meta.url);
 const cluster = await startEmbeddedCluster({ machine, snapshotLogBytes: 0 });
@@ -120,7 +123,7 @@ async function traceWrites(): Promise<string> {
   await repeat(() => propose().then(() => process.ppid), SINGLE_WRITES, 1);
   perf.kill('SIGINT');
   await closed;
-  const script = ['script', '-i', file, '-F', 'trace:pid,tid,trace'];
+  const script = ['script', '-i', file, '-F', 'trace:pid,tid,time,trace'];
   return execFileSync('perf', script, { encoding: 'latin1', maxBuffer: 2 ** 28 });
 }
 
@@ -130,30 +133,55 @@ function namesOfCalls(): Map<string, string> {
   return new Map([...macros.matchAll(/^#define __NR_(\w+) (\d+)$/gm)].map(([, name, number]) => [number!, name!]));
 }
 
-/**
- * Returns the 10th percentile of the counts. Timers, the compiler, the garbage collector and contended locks add system
- * calls to some writes, and on a busy machine to most.
- */
+/** Returns the 10th percentile of the counts. The compiler, the garbage collector and contended locks add to some writes. */
 function undercut(writes: readonly (readonly string[])[], isCounted: (call: string) => boolean): number {
   const counts = writes.map((calls) => calls.filter(isCounted).length).sort((left, right) => left - right);
   return counts[Math.floor(counts.length / 10)]!;
 }
 
-/** Counts system calls for each write. Skips writes that not all scribes answered, which would look too cheap. */
+interface TracedWrite {
+  readonly calls: string[];
+  /** The processes that have sent something. */
+  readonly senders: Set<string>;
+  /** Whether a scribe was idle for so long that its timers may have fired. */
+  hasPause: boolean;
+}
+
+/**
+ * Traces a series of writes, and returns the system calls of those that can be counted. It leaves out the writes that not
+ * all scribes answered, which would look too cheap. It also leaves out the writes on both sides of a pause, because a
+ * timer may have added to them. A busy host makes more pauses, and so only makes the result shorter.
+ */
+async function undisturbedWrites(names: ReadonlyMap<string, string>): Promise<string[][]> {
+  const writes: TracedWrite[] = [];
+  const answeredAt = new Map<string, number>();
+  for (const [, pid, thread, time, number] of (await traceWrites()).matchAll(
+    /^ *(\d+)\/(\d+) +([\d.]+): +NR (\d+)/gm,
+  )) {
+    const name = names.get(number!) ?? number!;
+    const isScribe = Number(pid) !== process.pid;
+    const millis = 1000 * Number(time);
+    if (name === 'getppid') writes.push({ calls: [], senders: new Set(), hasPause: false });
+    else
+      writes
+        .at(-1)
+        ?.calls.push(`${isScribe ? 'scribes' : 'leader'}${pid === thread ? '' : ' (other threads)'} ${name}`);
+    if (/^send/.test(name) || (pid === thread && /^write/.test(name))) {
+      writes.at(-1)?.senders.add(pid!);
+      answeredAt.set(pid!, millis);
+    }
+    if (isScribe && /^recv/.test(name) && millis - (answeredAt.get(pid!) ?? 0) > MAX_PAUSE_MILLIS)
+      for (const write of writes.slice(-2)) write.hasPause = true;
+  }
+  return writes.filter((it) => it.senders.size === cluster.pids.length && !it.hasPause).map(({ calls }) => calls);
+}
+
 async function systemCalls(): Promise<Count> {
   // Until a journal's window of recent blocks is full, each block takes new memory.
   await repeat(propose, 3 * SINGLE_WRITES, 1);
   const names = namesOfCalls();
-  const writes: { readonly calls: string[]; readonly senders: Set<string> }[] = [];
-  for (const [, pid, thread, number] of (await traceWrites()).matchAll(/^ *(\d+)\/(\d+) +NR (\d+)/gm)) {
-    const name = names.get(number!) ?? number!;
-    const who = `${Number(pid) === process.pid ? 'leader' : 'scribes'}${pid === thread ? '' : ' (other threads)'}`;
-    if (name === 'getppid') writes.push({ calls: [], senders: new Set() });
-    else writes.at(-1)?.calls.push(`${who} ${name}`);
-    if (/^send/.test(name) || (pid === thread && /^write/.test(name))) writes.at(-1)?.senders.add(pid!);
-  }
-  const whole = writes.filter(({ senders }) => senders.size === cluster.pids.length).map(({ calls }) => calls);
-  if (whole.length < SINGLE_WRITES / 20) throw new Error(`all scribes answered during only ${whole.length} writes`);
+  const whole: string[][] = [];
+  while (whole.length < COUNTED_WRITES) whole.push(...(await undisturbedWrites(names)));
   whole.sort((left, right) => left.length - right.length);
   const lengthAt = (share: number): number => whole[Math.floor(whole.length * share)]!.length;
   const cheapest = whole.slice(0, whole.length / 5);

@@ -77,14 +77,14 @@ describe('the cost of a write', { timeout: 600_000 }, () => {
   });
 
   it('takes one block of the disk when it comes alone', async (context) => {
-    const cluster = await startEmbeddedCluster({ machine: COUNTER });
+    // With more scribes, a slow one could fall behind and store several writes at once.
+    const cluster = await startEmbeddedCluster({ machine: COUNTER, scribes: 1 });
     context.after(() => cluster.close());
     const command = appendWorkload(256);
     for (let sequence = 0; sequence < 1000; sequence++) await cluster.service.propose(command(sequence));
     const { blocks } = await inspectDirectory(join(cluster.directory as string, 'a'), 500);
-    // A write waits for two scribes of three, so this one may fall behind for a moment and store several at once.
     const larger = blocks.filter(({ blockBytes }) => blockBytes > 4096);
-    assert.ok(larger.length <= blocks.length / 10, `${larger.length} of ${blocks.length} blocks are larger`);
+    assert.deepEqual(larger, []);
     // After a pause of some milliseconds, the journal writes a seal, which records that earlier blocks are durable.
     // Seals are allowed here. But the commit index travels with the next command, and must not take its own block.
     const empty = blocks.filter(({ contentBytes }) => contentBytes > SEAL_BYTES && contentBytes < command(0).length);

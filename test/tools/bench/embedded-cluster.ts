@@ -1,4 +1,4 @@
-/** Three scribes in a temporary directory, and a worker in the process of the test. */
+/** Scribes, by default three, in a temporary directory, and a worker in the process of the test. */
 
 import { tmpdir } from 'node:os';
 import { reservePortBlock } from '../../../src/net/free-ports.ts';
@@ -9,7 +9,7 @@ import {
 } from '../../../src/tools/bench/target-cluster.ts';
 
 export const startEmbeddedCluster = async (
-  options: Pick<OwnClusterOptions, 'snapshotLogBytes' | 'machine'> = {},
+  options: Partial<Pick<OwnClusterOptions, 'snapshotLogBytes' | 'machine' | 'scribes'>> = {},
 ): Promise<TargetCluster> =>
   await startOwnCluster({
     mode: 'embedded',

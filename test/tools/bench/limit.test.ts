@@ -1,4 +1,4 @@
-/** Tests how `bench` identifies what limits a load, on made-up measurements. starved.test.ts uses real clusters. */
+/** Tests how `bench` identifies what limits a load, on made-up measurements. starved.test.ts uses real ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limit, limitOf, whyMissed } from '../../../src/tools/bench/limit.ts';

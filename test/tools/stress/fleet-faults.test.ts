@@ -1,6 +1,6 @@
 /**
  * Tests the safeguards that keep injected faults from doing lasting damage to a fleet's hosts, with a local shell in
- * place of ssh. `npm run e2e -- fleet` tests the faults themselves.
+ * place of ssh. e2e/fleet/fleet.test.ts tests the faults themselves.
  */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';

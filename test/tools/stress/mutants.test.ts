@@ -10,14 +10,12 @@ import { MOUNTING_FAULTS } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
 import { openRecords } from '../../../src/tools/stress/records/workload.ts';
 import { runStress, type StressOptions } from '../../../src/tools/stress/run.ts';
-import { budget } from '../../harness/tier.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { ruleWith } from '../../native/mutate.ts';
 import { ADDON_PATH, buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
 /** The upper limit of a run. It is long because a bug shows at a random time. */
 const SECONDS = 600;
-/** Outside a soak, only one bug that shows at once is tried, to check the method. `npm run mutants` tries all. */
-const TRIED = SERVER_MUTANTS.filter(({ name }) => budget(name.startsWith('all proposals of a batch'), true));
 
 const RECORDS = { seed: 1, rate: null, blockSizes: [256, 65_536], queueDepth: 256, compressibility: 0 };
 const ONLY_RECORDS: Partial<StressOptions> = {
@@ -29,13 +27,12 @@ const whyNot = ({ faults }: ServerMutant): string | false =>
   faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
 
 test('every patch of a mutant matches the compiled code exactly once', () => {
-  assert.ok(TRIED.length > 0);
   for (const { file, find } of [ADDON_PATH, ...SERVER_MUTANTS.flatMap(({ patches }) => patches)])
     assert.equal(readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);
   for (const { rule } of SERVER_MUTANTS) if (rule !== undefined) ruleWith(rule);
 });
 
-for (const mutant of TRIED)
+for (const mutant of rotation.shareOf(SERVER_MUTANTS, ({ name }) => name))
   test(`found: ${mutant.name}`, { skip: whyNot(mutant) }, async (context) => {
     const scratch = scratchDirectory();
     const built = await buildMutant(mutant);

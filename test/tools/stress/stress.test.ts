@@ -10,23 +10,15 @@ import { decodeAnswer, encodeCommand, encodeQuery } from '../../../src/apps/kv/f
 import { Client } from '../../../src/node/client/client.ts';
 import { Cluster, SMALL_SEGMENTS } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
-import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { environment, PROGRAM } from '../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { type FaultName, faultsFor } from '../../../src/tools/stress/faults.ts';
-import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
-import { openRecords } from '../../../src/tools/stress/records/workload.ts';
-import { runStress, type StressResult } from '../../../src/tools/stress/run.ts';
-import { openPacedStore } from '../../../src/tools/stress/store-workload.ts';
-import { operate, succeed } from '../../cli/program.ts';
+import type { StressResult } from '../../../src/tools/stress/run.ts';
+import { succeed } from '../../cli/program.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
 /** A short run ends when each of its faults has been injected once. */
 const SHORT_RUN = ['--seed', '7'];
-const LOW_RATE = budget(100, 200);
-const LIGHT_LOAD = ['--rate', String(LOW_RATE)];
-const LONG_IN_SOAK = budget(SHORT_RUN, ['--seconds', String(SOAK_MINUTES * 60)]);
+const LIGHT_LOAD = ['--rate', '100'];
 
 test('P23: a run that kills all servers and cuts a link is valid, and writes all its result files', async () => {
   const scratch = temporaryDirectory();
@@ -63,50 +55,6 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   assert.deepEqual(readdirSync(scratch), ['results']);
 });
 
-test('streams and consumer groups stay valid and restorable under kills and archive faults', async (context) => {
-  const scratch = temporaryDirectory();
-  const out = join(scratch, 'results');
-  const faults = 'kill-all,archive-cut,clock-step,copy';
-  const args = [...SHORT_RUN, '--faults', faults, '--workloads', 'streams,groups'];
-  const stdout = await succeed('stress', ...args, '--out-dir', out);
-  context.diagnostic(stdout);
-  const { figures } = JSON.parse(readFileSync(join(out, 'timeline.json'), 'utf8'));
-  for (const what of [
-    'streams: messages read live',
-    'groups: delivered again',
-    'groups: handled by work',
-    'packs written, at least',
-    'archive: objects harmed for good',
-    'archive: entries restored, at least',
-  ])
-    assert.ok(figures[what] > 0, `${what}: ${stdout}`);
-});
-
-const ALL_WORKLOADS = ['records,store', 'streams,groups,typed'];
-/** Outside a soak, the run above covers streams and groups, and the run with TLS covers other faults of disks. */
-const PLAIN_FAULTS = budget(['power-loss'], faultsFor(false));
-
-for (const workloads of budget(['typed'], ALL_WORKLOADS))
-  test(`a run of ${workloads} is valid under ${PLAIN_FAULTS.join(', ')}`, {
-    skip: noLazyDisk() ?? false,
-  }, async (context) => {
-    const scratch = temporaryDirectory();
-    const args = ['--faults', PLAIN_FAULTS.join(), '--workloads', workloads, '--out-dir', join(scratch, 'results')];
-    const { code, stdout, stderr } = await scriptorium('stress', ...LONG_IN_SOAK, ...args);
-    context.diagnostic(stderr);
-    assert.equal(code, 0, stdout + stderr);
-    for (const fault of PLAIN_FAULTS) assert.ok(stdout.includes(`${fault}: `), stdout);
-  });
-
-for (const workloads of budget(['records,store'], ALL_WORKLOADS))
-  test(`a run of ${workloads} is valid on embedded nodes`, { skip: noLazyDisk() ?? false }, async () => {
-    // Outside a soak, e2e/hosts/rollout.test.ts covers the replacement of hosts.
-    const faults = budget(['blocked-loop'], faultsFor(true));
-    const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', temporaryDirectory()];
-    const stdout = await succeed('stress', '--embedded', ...LONG_IN_SOAK, ...budget(LIGHT_LOAD, []), ...args);
-    assert.match(stdout, /^calls answered through the applications +[1-9]/m);
-  });
-
 test('a fault that does not fit the kind of cluster is refused by name', async () => {
   assert.match(
     (await scriptorium('stress', '--embedded', '--faults', 'kill,copy')).stderr,
@@ -118,27 +66,6 @@ test('a fault that does not fit the kind of cluster is refused by name', async (
 test('a load for which the disk has no room is refused', async () => {
   const { stderr } = await scriptorium('stress', '--rate', '10000000', '--block-size', '1000000');
   assert.match(stderr, /NO_SPACE: --dir .* free, and the load needs .* nothing was written/);
-});
-
-/** Outside a soak, the frozen disk also stands for the slow one. */
-const FAULTS_WITH_TLS: readonly FaultName[] = budget(
-  ['lying-disk', 'bit-flip', 'frozen-disk', 'full-disk'],
-  faultsFor(false),
-);
-
-test(`a run with TLS is valid under ${FAULTS_WITH_TLS.join(', ')}`, { skip: noLazyDisk() ?? false }, async () => {
-  const run = { seed: 7, directory: temporaryDirectory() };
-  const target = await startOwnCluster({ ...run, faults: FAULTS_WITH_TLS, hasCertificates: true, hasRecords: true });
-  const seconds = budget(undefined, SOAK_MINUTES * 60);
-  const records = { seed: 7, rate: LOW_RATE, blockSizes: [256, 65_536], queueDepth: 256, compressibility: 0 };
-  const { verdict, report, faults } = await runStress(target, {
-    ...run,
-    seconds,
-    workloads: [openPacedStore],
-    load: (context) => openRecords({ ...records, bytesPerScribe: 2 ** 30 }, context),
-  });
-  assert.equal(verdict, 'valid', report);
-  assert.deepEqual(new Set(faults.map(({ name }) => name)), new Set(FAULTS_WITH_TLS));
 });
 
 // `stress --cluster` and `bench --cluster` use a cluster that somebody else runs and injects faults into. They must
@@ -163,7 +90,7 @@ test("stress and bench work on an existing TLS cluster that loses its leader, an
     assert.equal(code, 0, stdout + stderr);
     assert.match(readFileSync(join(out, 'history.jsonl'), 'utf8'), /"client":"watcher1",.*"ending":"answered"/);
     const load = ['--queue-depth', '4', '--seconds', '1', '--warmup-seconds', '0'];
-    const measured = await operate(cluster, 'bench', ...load, '--details');
+    const measured = await succeed('bench', '--cluster', cluster.clusterFile, ...load, '--details');
     assert.match(measured, /^Durable synthetic writes/m);
     assert.match(measured, /^a on .* MiB\/s .* MiB\/s$/m, 'the disk and the link were measured');
     assert.match(measured, /^Limit +(?! |.*the lead has moved)/m);

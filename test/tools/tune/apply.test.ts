@@ -9,7 +9,8 @@ import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { serversOf } from '../../../src/tools/tune/settings.ts';
 import { type Tunable, type TuneOptions, Tuning } from '../../../src/tools/tune/tune.ts';
-import { operate } from '../../cli/program.ts';
+import { operate } from '../../cli/in-process.ts';
+import { succeed } from '../../cli/program.ts';
 
 const CONFIGURED = { maxBatchBytes: 4096, maxBatchesInFlight: 1 };
 const workerFlags = ['--max-batch-bytes', '4096', '--max-batches-in-flight', '1'];
@@ -62,6 +63,6 @@ test('tune keeps a setting only if it is confirmed to be better, and only until 
     }
     await assertInForce(cluster, { ...CONFIGURED, maxBatchBytes: 1_048_576 });
     assert.match(await operate(cluster, 'status'), /w2 was tuned: --max-batch-bytes 1048576/);
-    await operate(cluster, 'tune', '--undo');
+    await succeed('tune', '--undo', '--cluster', cluster.clusterFile);
     await assertInForce(cluster, CONFIGURED);
   }));

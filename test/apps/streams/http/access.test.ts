@@ -16,8 +16,8 @@ import { systemClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { Credentials } from '../../../../src/net/tls/credentials.ts';
 import { createAuthority, issueCertificate } from '../../../../src/net/tls/issue.ts';
-import { scriptorium } from '../../../../src/tools/cluster/command.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
+import { runHere } from '../../../cli/in-process.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { certified, newAuthority } from '../../../net/tls/certified.ts';
 import { closing, headOf, LIBRARIES, openHttp, send } from './ports.ts';
@@ -153,7 +153,7 @@ describe('an HTTP port that is not on loopback', { concurrency: true }, () => {
 
 test('the `token` command', async (t) => {
   const tokens = join(withTokens().directory, 'new.json');
-  const token = async (...args: string[]) => await scriptorium('token', ...args, '--file', tokens);
+  const token = async (...args: string[]) => await runHere('token', ...args, '--file', tokens);
   const made = (await token('add', '--name', 'a', '--read', '*', '--write', 'x/')).stdout.trim();
   await t.test('`add` stores only the hash of a token, in a private file', () => {
     assert.ok(!readFileSync(tokens, 'utf8').includes(made));

@@ -14,7 +14,7 @@ import { Alarms } from '../../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { Cluster } from '../../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
-import { budget } from '../../../harness/tier.ts';
+import { rotation } from '../../../harness/rotation.ts';
 import { closing, echo, headOf, LIBRARIES, openHttp, send, statusOn } from './ports.ts';
 
 const MIB = 1024 * 1024;
@@ -223,8 +223,8 @@ for (const { library, transport, skip } of LIBRARIES)
 
 // Many readers follow one log over server-sent events, at a worker that does not lead.
 
-const READERS = budget(200, 5000);
-const RECORDS = Array.from({ length: budget(10, 50) }, (_, position) => position);
+const READERS = 200;
+const RECORDS = Array.from({ length: 10 }, (_, position) => position);
 const headers = { 'content-type': 'application/json' };
 
 async function open(url: string, offset: string): Promise<IncomingMessage> {
@@ -247,7 +247,7 @@ async function recordsOf(url: string, first: IncomingMessage): Promise<unknown[]
   }
 }
 
-for (const { library, transport, skip } of budget(LIBRARIES.slice(0, 1), [...LIBRARIES]))
+for (const { library, transport, skip } of rotation.shareOf(LIBRARIES, ({ library }) => library))
   test(`${READERS} readers of one log all get every record, with ${library}`, { skip }, () =>
     Cluster.with(
       { hasAdminPorts: true, scribes: 1, workers: 2, machine: 'scriptorium/logs', flags: ['--transport', transport] },

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { machineClient } from '../../../../src/apps/typed/client/machine-client.ts';
-import { scriptorium } from '../../../../src/tools/cluster/command.ts';
+import { runHere } from '../../../cli/in-process.ts';
 import { start } from '../../../cli/program.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 import type shop from './shop.ts';
@@ -16,14 +16,14 @@ test('the command line of a typed machine', async (context) => {
   await commands.hold({ seat: 'A1', user: 'ann' }, LONG);
   await commands.tick(undefined, { idempotencyKey: 'k' });
   const place = ['--workers', worker.address];
-  const call = (...words: string[]) => scriptorium('call', ...words, ...place);
+  const call = (...words: string[]) => runHere('call', ...words, ...place);
   const [repeated, kinds, refused, invalid, unknown, state] = await Promise.all([
     call('tick', '--idempotency-key', 'k'),
     call('kinds'),
     call('hold', '{"seat":"A1","user":"bob"}'),
     call('hold', '{"seat":1}'),
     call('hodl'),
-    scriptorium('state', '--limit', '2', ...place),
+    runHere('state', '--limit', '2', ...place),
   ]);
   await context.test('`state` prints one page, and names the next page', () => {
     assert.deepEqual(
@@ -57,7 +57,7 @@ test('the command line of a typed machine', async (context) => {
   await context.test('`timers` lists, retries and drops failed timers', async () => {
     await commands.failLater(undefined, LONG);
     await commands.tick(undefined, LONG);
-    const timers = (...words: string[]) => scriptorium('timers', ...words, ...place);
+    const timers = (...words: string[]) => runHere('timers', ...words, ...place);
     const [failed, retried] = await Promise.all([timers('failed'), timers('retry', '--all')]);
     const { number, error } = JSON.parse(failed.stdout);
     assert.match(error, /a bug/);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
 import { pause } from '../../../../src/base/clock.ts';
 import { machineClient } from '../../../../src/machine.ts';
-import { scriptorium } from '../../../../src/tools/cluster/command.ts';
+import { runHere } from '../../../cli/in-process.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 import type shop from './small-table.ts';
 
@@ -51,7 +51,7 @@ test('a table of idempotency keys that fills up', async (context) => {
     await worker.takeSnapshot();
     const restarted = await cluster.start(0, new URL('./small-table.js', import.meta.url));
     await restarted.read(Uint8Array.of(TYPED_QUERY.describe), LONG);
-    const sell = (...flags: string[]) => scriptorium('call', 'sell', ...flags, '--workers', restarted.address);
+    const sell = (...flags: string[]) => runHere('call', 'sell', ...flags, '--workers', restarted.address);
     const [repeated, keyless] = await Promise.all([
       sell('--idempotency-key', '0', '--idempotency-scope', 'acme'),
       sell('--idempotency-scope', 'acme'),

@@ -14,8 +14,8 @@ import { connectTo } from '../../../../src/net/rpc/status-queries.ts';
 import { openSecurity } from '../../../../src/net/security.ts';
 import { CodeLibrary } from '../../../../src/node/machine/programs/library.ts';
 import { writeClusterFile } from '../../../../src/ops/operator/files/cluster-file.ts';
-import { scriptorium } from '../../../../src/tools/cluster/command.ts';
 import { encodeRequest } from '../../../../src/wire/client-protocol.ts';
+import { runHere } from '../../../cli/in-process.ts';
 import { writeTree } from '../../../harness/temporary.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 
@@ -63,7 +63,7 @@ test('a rollback to code that only the scribes still have', async (context) => {
 
   const file = join(writeTree({}), 'cluster.json');
   await writeClusterFile(file, cluster.file);
-  const run = (...flags: string[]) => scriptorium('rollback', '1', '--cluster', file, '--tls', where.tls!, ...flags);
+  const run = (...flags: string[]) => runHere('rollback', '1', '--cluster', file, '--tls', where.tls!, ...flags);
   await context.test('lists its losses and changes nothing without --accept-losses', async () => {
     const refused = await run();
     assert.match(refused.stderr, /nothing has changed.*--accept-losses/);

@@ -8,17 +8,15 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { planRollback, rollBack, type WorkerNode } from '../../../../src/index.ts';
 import { type MachineType, machineClient } from '../../../../src/machine.ts';
 import { exportSnapshot } from '../../../../src/ops/operator/archive/export.ts';
-import { scriptorium } from '../../../../src/tools/cluster/command.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { runHere, succeedHere } from '../../../cli/in-process.ts';
 import { temporaryDirectory, writeTree } from '../../../harness/temporary.ts';
-import { budget } from '../../../harness/tier.ts';
 import { LONG, startCluster } from '../../../node/worker/releases.ts';
 import type shop from './shop.ts';
 
 const SHOP = new URL('./shop.js', import.meta.url);
-/** Outside of a soak, orders are paced, so that they leave the processors to the deploy. */
-const ORDER_PAUSE_MILLIS = budget(25, 0);
+/** Orders are paced, so that they leave the processors to the deploy. */
+const ORDER_PAUSE_MILLIS = 25;
 const clientOf = (worker: WorkerNode) => machineClient<typeof shop>(worker);
 const buy = (worker: WorkerNode) => clientOf(worker).commands.buy(undefined, LONG);
 const view = (worker: WorkerNode) => clientOf(worker).queries.view(undefined, LONG);
@@ -103,20 +101,14 @@ test('the command line', async (context) => {
 
   await context.test('`replay` finds the first answer that other settings change', async () => {
     const baseline = ['--baseline', fileURLToPath(SHOP), '--baseline-settings', '{"priceCents":5}'];
-    const { code, stdout } = await scriptorium(
-      'replay',
-      ...machine,
-      '--machine-settings',
-      '{"priceCents":7}',
-      ...baseline,
-    );
+    const { code, stdout } = await runHere('replay', ...machine, '--machine-settings', '{"priceCents":7}', ...baseline);
     assert.equal(code, 5);
     assert.match(stdout, /the first different answer/);
   });
 
   await context.test('`upgrade-code` refuses settings that the schema refuses', async () => {
     assert.match(
-      (await scriptorium(...upgradeCode, '--machine-settings', '{"priceCents":"7"}')).stderr,
+      (await runHere(...upgradeCode, '--machine-settings', '{"priceCents":"7"}')).stderr,
       /refuses its settings: priceCents/,
     );
     assert.equal((await view(worker)).priceCents, 5);
@@ -133,7 +125,7 @@ test('the command line', async (context) => {
     assert.equal(await buy(worker), 12);
   });
 
-  const { stdout } = await scriptorium('status', ...place);
+  const { stdout } = await runHere('status', ...place);
   await context.test('`status` shows the settings that are in force', () => {
     assert.match(stdout, /^the code \w{6} has the settings \{"priceCents":7\}$/m);
   });

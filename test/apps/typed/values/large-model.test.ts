@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
 import type { FrozenPiece, FrozenState } from '../../../../src/node/machine/frozen-state.ts';
-import { budget } from '../../../harness/tier.ts';
+import { rotation } from '../../../harness/rotation.ts';
 import { treeOf } from './arbitraries.ts';
 import { piecesOf } from './frozen.ts';
 
@@ -333,13 +333,13 @@ function run(seed: number, { initialState, command, commands, commandsPerRestore
 }
 
 test('a large state behaves like native objects through failed commands, snapshots and restores', () => {
-  for (let seed = 1; seed <= budget(6, 100); seed++) {
+  for (const seed of rotation.seeds(6)) {
     const store = run(seed, { initialState, command, commands: 120, commandsPerRestore: 12 });
     assert.ok(piecesOf(store).length > 1, 'the state is too small to have pages');
   }
 });
 
 test('restored containers behave like native objects while single writes make them large and small', () => {
-  for (let seed = 1; seed <= budget(100, 2000); seed++)
+  for (const seed of rotation.seeds(100))
     run(seed, { initialState: lumpyState, command: lumpyCommand, commands: 20, commandsPerRestore: 2 });
 });

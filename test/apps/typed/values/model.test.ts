@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeValue, encodeValue, nativeCopy, Store } from '../../../../src/apps/typed/values/index.ts';
 import { fc } from '../../../harness/property.ts';
-import { budget } from '../../../harness/tier.ts';
 import { container, describe, primitive, text, treeOf, value } from './arbitraries.ts';
 import { piecesOf } from './frozen.ts';
 
@@ -143,6 +142,6 @@ for (const ballast of ['', BALLAST]) {
       for (const pieces of [store.snapshot(), piecesOf(store)])
         assert.equal(described(Store.restore(pieces)), describe(model));
     });
-    fc.assert(property, { numRuns: budget(300, 20_000) });
+    fc.assert(property, { numRuns: 300 });
   });
 }

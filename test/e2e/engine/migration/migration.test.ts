@@ -15,10 +15,9 @@ import { until } from '../../../../src/tools/cluster/until.ts';
 import { succeedHere } from '../../../cli/in-process.ts';
 import { withCluster } from '../../../harness/cluster.ts';
 import { RedisClient } from '../../../harness/redis-client.ts';
-import { budget } from '../../../harness/tier.ts';
 import { NEEDS_REDIS, REDIS_SERVER, roles, sameState, startPlainServer, withEngine } from '../servers.ts';
 
-const KEYS = budget(2000, 100_000);
+const KEYS = 2000;
 
 function assertEnded({ code, stderr }: Finished, expected: number, pattern: RegExp): void {
   assert.match(stderr, pattern);

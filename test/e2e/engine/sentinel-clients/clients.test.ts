@@ -17,7 +17,6 @@ import { until } from '../../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../../harness/cluster.ts';
 import { missing } from '../../../harness/missing.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
-import { budget } from '../../../harness/tier.ts';
 import { NEEDS_REDIS, REDIS_SERVER, SOURCES, withEngine } from '../servers.ts';
 
 const WRITES = 5;
@@ -38,7 +37,7 @@ type Position = 'first' | 'last' | 'alone';
  */
 const FAULTS: readonly (readonly [NodeJS.Signals, Partial<Record<Position, readonly string[]>>])[] = [
   ['SIGTERM', { first: [] }],
-  ['SIGKILL', { first: [], ...budget<{ last?: string[] }>({}, { last: [] }), alone: ['redis-py', 'redis-rb'] }],
+  ['SIGKILL', { first: [], alone: ['redis-py', 'redis-rb'] }],
   ['SIGSTOP', { first: ['node-redis'], last: [] }],
 ];
 

@@ -1,0 +1,259 @@
+/**
+ * Says which test files a run has. A name in this file is a test file or a folder of test/. Each file is in one tier:
+ *
+ * - `quick` files run in `npm test`. They need neither root nor tools, and no real timer decides their result.
+ * - `regular` files, which match no name below, run in every `.ci/run`. A file with several long parts stays regular,
+ *   and lets its parts take turns (see `shareOf` in harness/rotation.ts).
+ * - `long` files take turns. Each `.ci/run` has the share that its commit's hash chooses.
+ */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { ROOT } from '../harness/root.ts';
+import { type Rotation, SHARES } from '../harness/rotation.ts';
+
+type Tier = 'quick' | 'regular' | 'long';
+
+/** The sources are listed, so that the compiled leftover of a deleted test never runs. */
+export const ALL_FILES: readonly string[] = readdirSync(join(ROOT, 'test'), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.test.ts'))
+  .sort();
+
+const QUICK = [
+  'apps/kv/freeze',
+  'apps/kv/machine',
+  'apps/logs',
+  'apps/redis',
+  'apps/resp',
+  'apps/testing/from-schema',
+  'apps/typed/client',
+  'apps/typed/dashboard',
+  'apps/typed/deliveries',
+  'apps/typed/guards/console',
+  'apps/typed/guards/time-zone',
+  'apps/typed/keys/hashes',
+  'apps/typed/keys/keys',
+  'apps/typed/rollback/rollback',
+  'apps/typed/runtime',
+  'apps/typed/settings/runtime',
+  'apps/typed/telemetry',
+  'apps/typed/timers',
+  'apps/typed/values',
+  'base',
+  'cli/commands',
+  'cli/output',
+  'conventions',
+  'core',
+  'e2e/lost-leader',
+  'manual/node-options',
+  'manual/shell/coverage',
+  'net/connection-limiter',
+  'net/first-bytes',
+  'net/links/client-limits',
+  'net/links/dialer',
+  'net/links/rate-limited-log',
+  'net/links/tcp-statistics',
+  'net/links/write-gatherer',
+  'net/name-lookup',
+  'net/rpc/probes',
+  'net/status',
+  'net/tls/issue',
+  'node/client/proposer',
+  'node/machine/block-feed',
+  'node/machine/crash-history',
+  'node/machine/entry',
+  'node/machine/partitions',
+  'node/machine/process-memory',
+  'node/machine/sessions',
+  'node/machine/stored-settings',
+  'node/machine/thread-pool',
+  'node/machine/thrown-errors',
+  'node/machine/watchdog',
+  'node/scribe/blob-scrubbing',
+  'node/scribe/client-connection',
+  'node/scribe/data-blob-retention',
+  'node/scribe/disk-budget',
+  'node/scribe/disk-timer',
+  'node/scribe/driver',
+  'node/scribe/fast-path',
+  'node/scribe/known-workers',
+  'node/scribe/quota',
+  'node/scribe/readiness',
+  'node/scribe/retention',
+  'node/worker/catch-up-throttle',
+  'node/worker/client-connection',
+  'node/worker/commit-tally',
+  'node/worker/duty-cycle',
+  'node/worker/follower-driver',
+  'node/worker/out-of-line-receiver',
+  'node/worker/planned-stops',
+  'node/worker/proposals',
+  'node/worker/restart-policy',
+  'node/worker/scribe-addresses',
+  'node/worker/scribe-delays',
+  'node/worker/supervised-service',
+  'ops/archive/archive-workers',
+  'ops/archive/format',
+  'ops/archive/plan',
+  'ops/archive/repair',
+  'ops/archive/service',
+  'ops/bootstrap',
+  'ops/operator/directories',
+  'ops/operator/each-shard',
+  'ops/operator/health-checker',
+  'ops/operator/index-jump',
+  'ops/operator/overview',
+  'ops/operator/report',
+  'runner',
+  'sim/checks',
+  'sim/kept-seeds',
+  'sim/system/sample',
+  'storage/blob-files',
+  'storage/durable-log',
+  'storage/flips',
+  'storage/journal',
+  'storage/object-store',
+  'storage/order',
+  'storage/pending-appends',
+  'storage/shard-blobs',
+  'storage/tick-commit',
+  'tools/bench',
+  'tools/drive/reports',
+  'tools/load/recorder',
+  'tools/load/values',
+  'tools/load/workload',
+  'tools/stress/answers',
+  'tools/stress/check-bank',
+  'tools/stress/linearizability',
+  'tools/stress/log-checkers',
+  'tools/stress/report',
+  'tools/stress/report-saver',
+  'tools/stress/timeline',
+  'tools/stress/typed-checker',
+  'transcripts/old-leader',
+  'transcripts/transcripts',
+  'wire',
+];
+
+/** The files in quick folders that start servers, wait for real timers, or are slow. */
+const NOT_QUICK = [
+  'apps/logs/tiers',
+  'apps/logs/upgrade',
+  'apps/typed/client/cluster',
+  'apps/typed/client/command-line',
+  'apps/typed/values/large-model',
+  'base/addon/memory-holder',
+  'core/hostile',
+  'tools/bench/cost',
+  'tools/bench/etcd',
+  'tools/bench/redis-load',
+  'tools/bench/run-report',
+];
+
+/** Each long file, and about how many seconds of processor time it takes. The times serve only to balance the shares. */
+const LONG: Readonly<Record<string, number>> = {
+  // Other versions of this package, of Node.js and of its tools.
+  'e2e/upgrade/upgrade': 400,
+  'e2e/node-upgrade': 60,
+  'e2e/package-managers': 45,
+  'platforms/runtimes': 12,
+  'platforms/traced': 8,
+  // Other people's programs and test suites.
+  'apps/testing/runners': 35,
+  'e2e/engine/applications': 15,
+  'e2e/engine/differential': 35,
+  'e2e/engine/sentinel-clients/clients': 20,
+  'e2e/streams/conformance': 35,
+  'embed/process-managers': 45,
+  // Guides, examples and manifests that are followed from beginning to end.
+  'e2e/hosts/hosts': 45,
+  'e2e/hosts/rollout': 50,
+  'e2e/pods/pods': 200,
+  'examples/shop': 80,
+  'manual/deploy-guide': 65,
+  'tools/machine/commands': 100,
+  // Large sizes.
+  'apps/typed/keys/sustained': 35,
+  'e2e/big-logs-full-size': 600,
+  'native/exhaustive': 400,
+  // Fixed searches of the core, which find the same as long as the core does not change.
+  'model/model': 150,
+  'model/reductions': 10,
+  'model/two-workers': 400,
+  'sim/election-times': 50,
+  'sim/engine': 45,
+  'sim/reach': 130,
+};
+
+/** The regular files that take longest start first, after the long files, so that none of them runs alone in the end. */
+const LONGEST = [
+  'sim/system/search',
+  'sim/search',
+  'e2e/fleet',
+  'manual/shell/scripts',
+  'tools/stress/every-fault',
+  'tools/stress/mutants',
+  'native',
+  'sim',
+  'e2e',
+  'shortage',
+  'cli',
+  'embed',
+  'docstrings',
+  'platforms',
+];
+
+/** True if `name` is the test file `file`, with or without its ending, or a folder that contains it. */
+export const isNamed = (name: string, file: string): boolean =>
+  [file, file.replace(/\.test\.ts$/, '')].some((path) => `${path}/`.startsWith(`${name}/`));
+
+const isAmong = (names: readonly string[], file: string): boolean => names.some((name) => isNamed(name, file));
+
+const LONG_FILES = Object.keys(LONG).map((name) => `${name}.test.ts`);
+
+export function tierOf(file: string): Tier {
+  if (LONG_FILES.includes(file)) return 'long';
+  return isAmong(QUICK, file) && !isAmong(NOT_QUICK, file) ? 'quick' : 'regular';
+}
+
+/** Deals the long files into shares of about equal time: the longest first, each to the share that has the least. */
+function dealLongFiles(): string[][] {
+  const shares = Array.from({ length: SHARES }, () => ({ files: [] as string[], seconds: 0 }));
+  for (const [name, seconds] of Object.entries(LONG).sort(([, left], [, right]) => right - left)) {
+    const least = shares.reduce((found, share) => (share.seconds < found.seconds ? share : found));
+    least.files.push(`${name}.test.ts`);
+    least.seconds += seconds;
+  }
+  return shares.map(({ files }) => files);
+}
+
+/** Returns the files that `.ci/run` runs for a commit. */
+export function filesFor({ shareOfFiles }: Rotation): string[] {
+  const share = dealLongFiles()[shareOfFiles]!;
+  return ALL_FILES.filter((file) => tierOf(file) !== 'long' || share.includes(file));
+}
+
+/** Files with lower numbers start first. */
+export const startOrderOf = (file: string): number =>
+  tierOf(file) === 'long' ? -1 : [...LONGEST, file].findIndex((name) => isNamed(name, file));
+
+const IN_VIRTUAL_TIME = ['model', 'sim', 'transcripts'];
+const ON_DISKS_IN_MEMORY = ['native/exhaustive', 'native/mutants', 'native/native', 'native/sanitizers'];
+const USING_THE_REGISTRY = ['e2e/install', 'e2e/package-managers', 'e2e/upgrade', 'platforms/traced'];
+
+export const runsInVirtualTime = (file: string): boolean => isAmong(IN_VIRTUAL_TIME, file);
+
+/** These files never wait, so they may run at the lowest priority. */
+export const onlyComputes = (file: string): boolean => isAmong([...IN_VIRTUAL_TIME, ...ON_DISKS_IN_MEMORY], file);
+
+export const usesRegistry = (file: string): boolean => isAmong(USING_THE_REGISTRY, file);
+
+/** Every name in this file, for the test that none is outdated. */
+export const NAMES = [
+  QUICK,
+  NOT_QUICK,
+  LONG_FILES,
+  LONGEST,
+  IN_VIRTUAL_TIME,
+  ON_DISKS_IN_MEMORY,
+  USING_THE_REGISTRY,
+].flat();
