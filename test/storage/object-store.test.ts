@@ -139,6 +139,23 @@ test('S09: a label with one damaged copy stays readable, and scrubbing repairs i
   assert.deepEqual(readFileSync(path), sound);
 });
 
+test('S09: scrubbing restores a label that is ruined while its scribe runs, but no label that was deleted', async (context) => {
+  const { store, put, restart, folder } = await open();
+  for (const index of [50, 60]) await put(index, verificationAt(1));
+  const path = folder.pathOf(`${idAt(60)}.label`);
+  const sound = readFileSync(path);
+  const listed = await folder.names();
+  store.drop(idAt(50));
+  // The first folder has written the label, and the second has only read it.
+  for (const running of [folder, (await restart()).store.files.folder]) {
+    writeFileSync(path, Buffer.alloc(sound.length));
+    context.mock.method(running, 'names', async () => listed, { times: 1 });
+    await running.scrub();
+    assert.deepEqual(readFileSync(path), sound);
+    assert.equal(await running.sizeOf(`${idAt(50)}.label`), null);
+  }
+});
+
 test('S09: an object whose label is unreadable is kept as unknown instead of being deleted as unfinished', async () => {
   const { put, restart, folder } = await open();
   await put(50, verificationAt(1));

@@ -44,6 +44,8 @@ export class BlobFolder {
   /** Changes to files run one at a time. Otherwise `scrub` could overwrite a newer change with the old content. */
   readonly #changing = new Semaphore(1);
   readonly #reserving = new Semaphore(1);
+  /** The content of each metadata file as it was last read or written, from which `scrub` restores a ruined file. */
+  readonly #contents = new Map<string, Uint8Array>();
   /** The folder `blobs`, if this is the folder of a shard other than 0. */
   readonly #parent: BlobFolder | null;
   #isMade = false;
@@ -76,7 +78,10 @@ export class BlobFolder {
   }
 
   remove(name: string): Promise<void> {
-    return this.#changing.run(1, () => rm(this.pathOf(name), { force: true }));
+    return this.#changing.run(1, () => {
+      this.#contents.delete(name);
+      return rm(this.pathOf(name), { force: true });
+    });
   }
 
   /** Deletes the folder of a shard other than 0 with all its files, durably. Later writes reject with CLOSED. */
@@ -99,11 +104,15 @@ export class BlobFolder {
     this.reservedBytes = (await this.sizeOf(RESERVE)) ?? 0;
   }
 
-  /** Rewrites each metadata file in which one of the two copies is damaged. */
+  /**
+   * Rewrites each damaged metadata file from its other copy, or from memory if both copies are damaged. A running scribe
+   * does not read these files, so it would otherwise notice the loss only at its next start.
+   */
   async scrub(signal?: AbortSignal): Promise<void> {
     const repair = async (name: string): Promise<void> => {
       const sound = await this.#soundCopiesIn(name);
-      if (sound.length === 1) await this.#writeTwice(name, sound[0]!);
+      const content = sound[0] ?? this.#contents.get(name);
+      if (sound.length < 2 && content !== undefined) await this.#writeTwice(name, content);
     };
     for (const name of await this.names())
       if (METADATA.test(name)) await this.#changing.run(1, () => repair(name), signal);
@@ -214,6 +223,7 @@ export class BlobFolder {
   async readMetadata<Value>(name: string, codec: Codec<Value>): Promise<Value | null> {
     const [sound] = await this.#soundCopiesIn(name);
     if (sound === undefined) return null;
+    this.#contents.set(name, sound);
     const reader = new ByteReader(sound, MAGIC.length, sound.length - 4);
     try {
       if (reader.u32() !== VERSION) throw new Error(`the file's format version is not ${VERSION}`);
@@ -239,6 +249,7 @@ export class BlobFolder {
     await using file = await this.newFile();
     await file.write(Buffer.concat([bytes, bytes]));
     await file.finish(this.pathOf(name));
+    this.#contents.set(name, bytes);
   }
 
   /** Calls `use` with the reserve's path, to rename or delete that file. Resolves with false if there is no reserve. */
