@@ -20,7 +20,7 @@ Without arguments, runs the quick tests. Named files run whatever their tier is.
   --commit HASH  take the seeds and the share of the long suites from this hash, and run what .ci/run runs
   --all          run every file and every part of the long suites, which takes hours
   --only TEXT    of the parts that take turns, run those whose names contain TEXT
-  --verbose      list each test, and show what it has printed`;
+  --verbose      list each test, and show what it prints; for a single file, at once`;
 
 const FILE_TIMEOUT_SECONDS = 1200;
 
@@ -65,13 +65,18 @@ const takesNoTurns = values.all || (names.length > 0 && commit === undefined);
 
 const ownsHost = names.length === 0 && (values.all || commit !== undefined);
 
+const files = chooseFiles();
+/** The output of several files would be mixed up, so it is shown only when a file has ended. */
+const isLive = values.verbose && files.length === 1;
+const variables = { TEST_COMMIT: commit, TEST_ONLY: only };
+
 const results: FileResult[] = [];
-await runInSlots(chooseFiles(), ownsHost, async (file, prefix) => {
+await runInSlots(files, ownsHost, async (file, prefix) => {
   // A file of the lowest priority may get no processor until all others have ended.
   const timeoutSeconds = takesNoTurns || prefix.length > 0 ? undefined : FILE_TIMEOUT_SECONDS;
-  const result = await runFile(file, { prefix, variables: { TEST_COMMIT: commit, TEST_ONLY: only }, timeoutSeconds });
+  const result = await runFile(file, { prefix, variables, timeoutSeconds, isLive });
   results.push(result);
-  console.log(describeResult(result, values.verbose));
+  console.log(describeResult(isLive ? { ...result, output: '' } : result, values.verbose).trimEnd());
 });
 
 const flags = [...(commit ? ['--commit', commit.slice(0, 7)] : []), ...(only ? ['--only', `'${only}'`] : [])];

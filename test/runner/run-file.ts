@@ -26,6 +26,8 @@ export interface FileOptions {
   readonly variables: NodeJS.ProcessEnv;
   /** After this time, the file counts as hung and is killed. Undefined for no limit. */
   readonly timeoutSeconds: number | undefined;
+  /** Whether to print the file's output as it comes. */
+  readonly isLive: boolean;
 }
 
 const TICKS_PER_SECOND = 100;
@@ -44,7 +46,8 @@ function takeCpuSeconds(): number {
 }
 
 /** A file that cannot be loaded, crashes, hangs or has no test counts as one failure. */
-export async function runFile(file: string, { prefix, variables, timeoutSeconds }: FileOptions): Promise<FileResult> {
+export async function runFile(file: string, options: FileOptions): Promise<FileResult> {
+  const { prefix, variables, timeoutSeconds, isLive } = options;
   const began = performance.now();
   const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
   const node = runsInVirtualTime(file) ? FAST_NODE : process.execPath;
@@ -63,6 +66,7 @@ export async function runFile(file: string, { prefix, variables, timeoutSeconds 
   for (const pipe of pipes)
     pipe.setEncoding('utf8').on('data', (text: string) => {
       printed += text;
+      if (isLive) process.stdout.write(text);
     });
   const [code] = await once(child, 'close');
   clearTimeout(timer);
