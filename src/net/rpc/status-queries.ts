@@ -72,13 +72,14 @@ export async function connectTo(
 
 /**
  * Calls `use` with a new connection, and closes it afterwards. For repeated requests, use `Peers` (peers.ts) instead.
+ * The server may be silent for 4 s. A client gives up much sooner, but only because it can turn to another server.
  */
 export async function withConnection<T>(
   address: string,
   access: Access,
   use: (connection: Connection) => Promise<T>,
 ): Promise<T> {
-  const connection = await connectTo(address, access);
+  const connection = await connectTo(address, access, { responseTimeoutMillis: ANSWER_MILLIS });
   return await use(connection).finally(() => connection.close());
 }
 
@@ -106,7 +107,7 @@ export async function askStatusAndClock(
   readonly clock: ClockReading;
   readonly sharesPort: boolean;
 }> {
-  const connection = await connectTo(address, access);
+  const connection = await connectTo(address, access, { responseTimeoutMillis: ANSWER_MILLIS });
   const askedMillis = systemClock.wallMillis();
   const status = await statusOver(connection).finally(() => connection.close());
   if (!hasAllParts(status))

@@ -29,6 +29,8 @@ export class ScriptedWorker {
   clusterId = CLUSTER;
   /** If true, the worker answers no ping, like a process that hangs. */
   hangs = false;
+  /** The number of pings that the worker has left unanswered. */
+  missedPings = 0;
   #others: readonly string[] = [];
   /** The links that watch the list of workers, each with the number of its request. */
   readonly #watching: { readonly link: Link; readonly request: number }[] = [];
@@ -50,7 +52,8 @@ export class ScriptedWorker {
           message: (frame) => {
             if (!greeted) worker.#greet(link, decodeHandshake(frame) as Hello);
             else if (livenessOf(frame) === undefined) worker.#take(link, frame);
-            else if (!worker.hangs) link.send(PONG);
+            else if (worker.hangs) worker.missedPings++;
+            else link.send(PONG);
             greeted = true;
           },
           closed: () => {

@@ -6,7 +6,7 @@
 import { pathToFileURL } from 'node:url';
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { connectTo } from '../../../net/rpc/status-queries.ts';
+import { withConnection } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { OfferedCode } from '../../../node/machine/code.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
@@ -152,8 +152,7 @@ async function ask(
     code.settings === undefined
       ? query && { query }
       : { query: query ?? new Uint8Array(0), settings: Buffer.from(code.settings) };
-  const worker = await connectTo(address, access);
-  try {
+  return await withConnection(address, access, async (worker) => {
     const answer = await worker
       .request((request) => encodeRequest({ kind: 'codeUpgrade', request, step, code, ...optional }))
       .catch((cause: unknown) => {
@@ -168,7 +167,5 @@ async function ask(
     throw new ScriptoriumError(answer.code, `the worker at ${address}: ${message}`, {
       outcome: step === 'try' ? 'not-executed' : outcome, // a dry run has no effect
     });
-  } finally {
-    worker.close();
-  }
+  });
 }
