@@ -13,6 +13,7 @@ import type { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { FOR_REMOVAL, type Host } from '../../../src/tools/fleet/host.ts';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
 import { applyUnderLease, UNLESS_REMOVED, withFaultsInjected } from '../../../src/tools/stress/fleet/arming.ts';
+import { fill } from '../../../src/tools/stress/fleet/faults.ts';
 import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
 import { type Inventory, takeInventory } from '../../../src/tools/stress/fleet/inventory.ts';
 import { doubtsAboutPath } from '../../../src/tools/stress/fleet/load-path.ts';
@@ -156,4 +157,19 @@ test('the path to a fleet is named as the limit only if it carries less than is 
   assert.match(doubtOf(500, 100_000), /at most 40 MiB.s; .* Raise --queue-depth/);
   assert.match(doubtOf(20, 100, 30), /--rate asks for 30 MiB.s/);
   assert.deepEqual([doubtOf(500, 100), doubtOf(20, 100, 10)], ['', '']);
+});
+
+test('a disk is filled in few steps, even if a scribe frees much space when it is nearly full', async () => {
+  const host = scratchHost();
+  // The shell's own disk is made of two functions. It has 1 MiB free, and gets 1 GiB more once pieces are small.
+  const disk = `free=1048576 freed=1073741824 calls=0
+    stat() { [ "$3" = %a ] && echo $((free / 4096)) || echo "$free * 1"; }
+    fallocate() {
+      calls=$((calls + 1))
+      [ $2 -gt 8192 ] || { free=$((free + freed)); freed=0; }
+      [ $2 -le $free ] && free=$((free - $2))
+    }`;
+  const { code, stdout, stderr } = await runCommand('sh', '-ec', `${disk}\n${fill({ host }).apply}\necho $calls`);
+  assert.equal(code, 0, stderr);
+  assert.ok(Number(stdout) < 200, `${stdout} calls of fallocate`);
 });

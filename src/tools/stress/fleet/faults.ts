@@ -285,8 +285,11 @@ done`;
   return { host, apply: `${apply}\n${undo}\n${detached(stalls, inventory.sudo ?? '')}`, undo };
 }
 
-/** Returns a fault that allocates all disk space that the servers' user may use, without writing any data. */
-function fill({ host }: Inventory): FaultInjection {
+/**
+ * Returns a fault that allocates all disk space that the servers' user may use, without writing any data. A scribe on a
+ * full disk frees space. So the pieces grow again after a success, or that space would take thousands of small pieces.
+ */
+export function fill({ host }: Pick<Inventory, 'host'>): FaultInjection {
   const ballast = quote(`${host.root}/ballast`);
   return {
     host,
@@ -295,7 +298,7 @@ bytes=$(($(stat -f -c '%f * %S' ${ballast})))
 piece=0
 while [ $bytes -ge 4096 ]; do
   piece=$((piece + 1))
-  fallocate -l $bytes ${ballast}/$piece 2>/dev/null || bytes=$((bytes / 2))
+  fallocate -l $bytes ${ballast}/$piece 2>/dev/null && bytes=$((bytes * 2)) || bytes=$((bytes / 2))
 done
 [ "$(stat -f -c %a ${ballast})" -lt 256 ] || { echo 'fallocate has not filled the disk' >&2; exit 1; }`,
     undo: `rm -rf ${ballast}`,
