@@ -142,7 +142,13 @@ export async function coldExport(world: World): Promise<void> {
   const site = await begin(world);
   await outgrowDisks(site);
   demand(await world.until(30_000, () => snapshot(site)), PROGRESS, () => 'no snapshot');
-  await exportSnapshot(site);
+  // Scribes that run out of space may delete data blobs during an export. Its error then says to try again.
+  const isExported = (): Promise<boolean> =>
+    exportSnapshot(site).then(
+      () => true,
+      (error) => (error.code === 'SNAPSHOT_REFUSED' ? false : Promise.reject(error)),
+    );
+  demand(await world.until(30_000, isExported), PROGRESS, () => 'no export');
   await restoreExport(site);
   await site.check();
 }

@@ -51,7 +51,8 @@ export interface Exported extends Snapshot {
  * Writes the scribes' newest snapshot to `url`, and verifies the export by reading it back. If the scribes may already
  * have deleted data blobs that this snapshot needs, a new snapshot is taken and exported instead.
  *
- * Rejects with NOT_EMPTY if there is an archive at `url`, and with SNAPSHOT_REFUSED if no scribe has a snapshot.
+ * Rejects with NOT_EMPTY if there is an archive at `url`, and with SNAPSHOT_REFUSED if no scribe has a snapshot, or if
+ * the scribes have had to delete its data blobs. The export can then be repeated at the same `url`.
  * Rejects with RANGE_GONE, CORRUPT or WRONG_KEY if a data blob cannot be read. May also reject with STORE_FAILED,
  * NO_LEADER, UNREACHABLE or an error from a server.
  */
@@ -81,7 +82,10 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
       let dataBlobBytes = 0;
       let done = 0;
       for (const [id, found] of dataBlobs) {
-        const parts = await readDataBlob(id, found, archive, contacts, configuration);
+        const parts = await readDataBlob(id, found, archive, contacts, configuration).catch(async (cause: unknown) => {
+          // A scribe that runs out of space ends the hold, also in the middle of an export.
+          throw (await dataBlobsAt(snapshot.id.index).catch(() => {})) === null ? holdHasEnded({ cause }) : cause;
+        });
         await target.putDataBlob(id, parts);
         dataBlobBytes += sizeOf(parts);
         progress('writing the data blobs of named logs', ++done / dataBlobs.size);
@@ -141,8 +145,12 @@ async function chooseSnapshot(
     dataBlobs = await dataBlobsAt(snapshot.id.index);
   }
   if (dataBlobs !== null) return { snapshot, dataBlobs };
+  throw holdHasEnded();
+}
+
+function holdHasEnded(options?: { readonly cause: unknown }): ScriptoriumError {
   const why = 'scribes that restarted or ran out of space have deleted data blobs that the snapshot needs; try again';
-  throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
+  return new ScriptoriumError('SNAPSHOT_REFUSED', why, options);
 }
 
 /**
