@@ -493,8 +493,12 @@ export async function repairedHistory(world: World): Promise<void> {
   await writeAround(() => snapshot(scene));
   const oldest = [keysIn('log')[0]!, keysIn('snapshots')[0]!];
   for (const key of oldest) world.bucket.injectFault(key, 'lose');
-  await soon('never-repaired', 'the oldest objects are back', () =>
-    oldest.every((key) => world.bucket.objects.has(key)),
+  // A segment's key has its last and its first index. The segment that replaces a lost one may end at another entry.
+  const beginsTheLog = (key: string): boolean => /\/log\/\d+-0*1-/.test(key);
+  await soon(
+    'never-repaired',
+    'the oldest objects are back',
+    () => keysIn('log').some(beginsTheLog) && world.bucket.objects.has(oldest[1]!),
   );
 
   // The scribes drop the log up to a snapshot, which lies in the middle of a segment.
