@@ -34,6 +34,7 @@ jobs:
           node --eval "require('uWebSockets.js')"
       # Where CI is set, a missing tool fails its tests. The job `check` has all tools.
       - run: env -u CI npm test
+      - run: env -u CI npm test -- net/links net/tls
 
   # .ci/run installs packages by their names in Debian 12, and mounts file systems on loop devices.
   check:

@@ -90,7 +90,7 @@ test('bench and tune refuse a disk that they might fill, and write nothing to it
   const small = temporaryDirectory();
   if (!mountMemory(context, small, 2 ** 20)) return;
   for (const command of ['bench', 'tune']) {
-    const { stderr } = await runHere(command, '--dir', small, '--allow-buffered');
+    const { stderr } = await scriptorium(command, '--dir', small, '--allow-buffered');
     assert.match(stderr, /^scriptorium: NO_SPACE: .* less than 3 GiB free, so nothing was measured/m);
   }
   assert.deepEqual(readdirSync(small), []);

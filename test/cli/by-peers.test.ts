@@ -99,16 +99,7 @@ test('a node with a secret', async (context) => {
     await succeedHere('snapshot', 'take', ...named);
     await succeedHere('snapshot', 'export', ...named, '--out', backup);
     await node.killHard();
-    await succeedHere(
-      'init',
-      '--from',
-      backup,
-      '--dir',
-      join(folder, 'restored'),
-      '--scribe',
-      `a=${address}`,
-      ...SMALL,
-    );
+    await succeed('init', '--from', backup, '--dir', join(folder, 'restored'), '--scribe', `a=${address}`, ...SMALL);
     const peers = ['--peers', `${address},${third}`, '--secret-file', secretFile];
     const start = (name: string, at: string) =>
       serve(
@@ -205,7 +196,7 @@ test('a restored cluster archives its code without a false alarm, although the o
   await succeedHere('snapshot', 'take', ...named);
   await succeedHere('snapshot', 'export', ...named, '--out', at('backup'));
   await old.killHard();
-  await succeedHere('init', '--from', at('backup'), '--dir', at('new'), '--scribe', `a=${address}`, ...SMALL);
+  await succeed('init', '--from', at('backup'), '--dir', at('new'), '--scribe', `a=${address}`, ...SMALL);
 
   const restored = await serve(context, ...node, '--dir', at('new/a'), '--archive', at('archive'));
   await until(

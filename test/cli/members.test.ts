@@ -11,6 +11,8 @@ import { type TestContext, test } from 'node:test';
 import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
 import { FORMAT, type Rig } from '../../src/apps/testing/rig.ts';
 import { silentLogger } from '../../src/base/log.ts';
+import { EXIT } from '../../src/cli/command.ts';
+import { splitAddress } from '../../src/net/address.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { ScribeNode } from '../../src/node/scribe/node.ts';
 import type { ScribeNodeOptions } from '../../src/node/scribe/options.ts';
@@ -25,10 +27,13 @@ import { runHere, succeedHere } from './in-process.ts';
 import { start } from './program.ts';
 
 const LONG = { deadlineMillis: 120_000 };
+/** All servers share one event loop with the commands. A new leader would forget which scribes the old one had fenced. */
+const PATIENT = { electionTimeoutMillis: 3000 };
 
 /** A cluster of the scribes s0, s1 and so on, and the commands of its operator. */
 class Site {
   readonly rig: Rig;
+  readonly clusterFile: string;
   /** The flags that name the cluster. */
   readonly where: readonly string[];
   /** The warnings and errors that the workers have logged. */
@@ -36,20 +41,20 @@ class Site {
 
   private constructor(rig: Rig) {
     this.rig = rig;
-    this.where = ['--cluster', rig.pathOf('cluster.json')];
+    this.clusterFile = rig.pathOf('cluster.json');
+    this.where = ['--cluster', this.clusterFile];
   }
 
   /** Starts the scribes, one for each entry of `scribes`, and the worker w1. */
   static async start(
     context: TestContext,
     scribes: readonly Partial<ScribeNodeOptions>[] = [{}, {}, {}],
-    worker: Partial<LaunchOptions> = {},
   ): Promise<Site> {
     const site = new Site(await createRig(context, { scribes: scribes.length }));
     await site.rig.format();
-    await writeClusterFile(site.where[1]!, site.rig.file);
-    for (const [number, options] of scribes.entries()) await site.rig.startScribe(number, options);
-    await site.startWorker('w1', worker);
+    await writeClusterFile(site.clusterFile, site.rig.file);
+    for (const [number, options] of scribes.entries()) await site.startScribe(number, options);
+    await site.startWorker();
     await site.write();
     return site;
   }
@@ -58,10 +63,19 @@ class Site {
     return this.rig.workers.get('w1')!;
   }
 
-  startWorker(id = 'w1', options: Partial<LaunchOptions> = {}): Promise<WorkerNode> {
+  startWorker(options: Partial<LaunchOptions> = {}): Promise<WorkerNode> {
     const note = (_: object, message: string): void => void this.logged.push(message);
     const logger = { ...silentLogger, warn: note, error: note };
-    return this.rig.startWorker(id, { machine: KEY_VALUE_STORE, logger, ...options });
+    return this.rig.startWorker('w1', { machine: KEY_VALUE_STORE, logger, ...PATIENT, ...options });
+  }
+
+  startScribe(number: number, options: Partial<ScribeNodeOptions> = {}): Promise<ScribeNode> {
+    return this.rig.startScribe(number, { ...PATIENT, ...options });
+  }
+
+  /** The port at which the scribe listens now. */
+  portOf(number: number): number {
+    return splitAddress(this.rig.scribes[number]!.address).port;
   }
 
   async write(): Promise<number> {
@@ -101,7 +115,7 @@ class Site {
     let said = '';
     for await (const line of createInterface({ input: command.stderr! })) {
       said += `${line}\n`;
-      if (line.includes('waiting up to 60 s')) await this.rig.startScribe(number);
+      if (line.includes('waiting up to 60 s')) await this.startScribe(number);
     }
     return { code: (await closed)[0], said };
   }
@@ -118,7 +132,7 @@ class Site {
   async move(numbers: readonly number[], ports?: readonly number[]): Promise<void> {
     await this.stop(...numbers);
     for (const [at, port] of (ports ?? (await freePorts(numbers.length))).entries())
-      await this.rig.startScribe(numbers[at]!, { port });
+      await this.startScribe(numbers[at]!, { port });
   }
 
   /** Where the scribes are now, as `members moved` takes it. */
@@ -143,11 +157,11 @@ test('scribes are replaced', async (context) => {
   await context.test('P27 R26: a scribe whose disk is lost is replaced under its own name, repeatably', async () => {
     await site.stop(2);
     await site.blankDisk(2);
-    await rig.startScribe(2);
+    await site.startScribe(2);
     assert.deepEqual(await site.members('list'), [...voters(0, 1), 's2 voter another-disk']);
     assert.deepEqual(await site.members('replace', '--id', 's2'), voters(0, 1, 2));
     assert.deepEqual(await site.members('replace', '--id', 's2'), voters(0, 1, 2));
-    await site.stop(1);
+    await site.stop(1); // it stays down until the next test
     await site.write(); // the quorum needs the new disk
   });
 
@@ -167,7 +181,7 @@ test('scribes are replaced', async (context) => {
   await context.test(
     'P27 R27: a replaced scribe that returns hears of it, and the command can be repeated',
     async () => {
-      await rig.startScribe(2);
+      await site.startScribe(2);
       await until('s2 to hear that it is out', () => rig.scribes[2]!.status().state === 'removed' || undefined);
       assert.deepEqual(await site.members(...byAnother), voters(0, 1, 3));
       assert.deepEqual(await site.members('replace', '--id', 's2'), voters(0, 1, 3));
@@ -178,7 +192,7 @@ test('scribes are replaced', async (context) => {
     await site.worker.kill();
     await site.stop(0, 1, 3);
     await site.startWorker();
-    for (const number of [0, 1, 3]) await rig.startScribe(number);
+    for (const number of [0, 1, 3]) await site.startScribe(number);
     await site.write();
     assert.deepEqual(await site.members('list'), voters(0, 1, 3));
   });
@@ -199,7 +213,7 @@ test('R26: unsafe changes of the members are refused', async (context) => {
   await context.test('`scribe --cluster` refuses a directory that holds other files', () =>
     assertRefused(scribeIn(rig.pathOf('.')), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ }),
   );
-  await rig.startScribe(1);
+  await site.startScribe(1);
   const add = ['members', 'add', ...where, '--non-voter'];
   await context.test('`members add` refuses a disk that has voted before', () =>
     assertRefused([...add, address], { exit: 3, code: 'NOT_EMPTY', reason: /start it on a blank directory/ }),
@@ -218,15 +232,18 @@ test('R26: unsafe changes of the members are refused', async (context) => {
 
 test('P27: quorums can be changed while the cluster serves', async (context) => {
   const site = await Site.start(context);
-  const oneOf = (vote: number) => ['--commit-quorum', '1', '--vote-quorum', String(vote)];
+  const quorumFlags = (vote: number) => ['--commit-quorum', '1', '--vote-quorum', String(vote)];
   assert.match(await site.succeed('members', 'list'), /^quorums: 2 of 3 commit, 2 elect \(by majorities\)$/m);
   await context.test('quorums that need not overlap are refused', () =>
-    assertRefused(['members', 'quorums', ...site.where, ...oneOf(2)], refusal(/use a vote quorum of at least 3$/)),
+    assertRefused(
+      ['members', 'quorums', ...site.where, ...quorumFlags(2)],
+      refusal(/use a vote quorum of at least 3$/),
+    ),
   );
   await context.test('overlapping quorums are accepted, also twice', async () => {
     for (const _ of [1, 2])
       assert.match(
-        await site.succeed('members', 'quorums', ...oneOf(3)),
+        await site.succeed('members', 'quorums', ...quorumFlags(3)),
         /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m,
       );
   });
@@ -236,7 +253,7 @@ test('P27: quorums can be changed while the cluster serves', async (context) => 
       [...remove, ...site.where],
       refusal(/were chosen for 3 scribes: specify the quorums for 2 scribes /),
     );
-    assert.match(await site.succeed(...remove, ...oneOf(2)), /^quorums: 1 of 2 commit, 2 elect \(by choice\)$/m);
+    assert.match(await site.succeed(...remove, ...quorumFlags(2)), /^quorums: 1 of 2 commit, 2 elect \(by choice\)$/m);
   });
   await context.test('`--majorities` restores majority quorums', async () => {
     const listed = JSON.parse(await site.succeed('members', 'quorums', '--majorities', '--json'));
@@ -248,8 +265,8 @@ test('P27: quorums can be changed while the cluster serves', async (context) => 
 test('scribes in three zones, with a spare', async (context) => {
   const site = await Site.start(context, [{ zone: 'x' }, { zone: 'y' }, { zone: 'z' }]);
   await site.blankDisk(3);
-  const { address: spare } = await site.rig.startScribe(3, { zone: 'z' });
-  await site.startWorker('w1', { zone: 'x', spares: [spare] });
+  const { address: spare } = await site.startScribe(3, { zone: 'z' });
+  await site.startWorker({ zone: 'x', spares: [spare] });
   await site.write();
   await context.test('`status` shows the zones and the spare', async () => {
     const status = await site.shows('status', new RegExp(`spare s3 at ${spare} in zone z: ready`));
@@ -284,11 +301,10 @@ test('scribes that have moved', async (context) => {
     site.run('members', 'moved', '--scribe', places, ...flags);
 
   await context.test('N18: are found without a command when one moves, two move, or two swap addresses', async () => {
-    const portOf = (number: number): number => Number(rig.scribes[number]!.address.split(':')[1]);
     for (const move of [
       () => site.move([2]),
       () => site.move([0, 1]),
-      () => site.move([0, 1], [portOf(1), portOf(0)]),
+      () => site.move([0, 1], [site.portOf(1), site.portOf(0)]),
     ]) {
       await move();
       await site.untilLearned();
@@ -305,7 +321,7 @@ test('scribes that have moved', async (context) => {
     const knowsWorkers = (number: number): boolean => existsSync(join(rig.pathOf(`s${number}`), 'workers'));
     await until('the scribes to know the workers', () => [0, 1, 2].every(knowsWorkers) || undefined);
     await site.move([0, 1, 2]);
-    assert.equal((await site.run('status')).code, 4);
+    assert.equal((await site.run('status')).code, EXIT.environment);
     await site.write();
     await site.untilLearned();
   });
@@ -319,15 +335,15 @@ test('scribes that have moved', async (context) => {
     await site.untilLearned();
   });
 
-  const formerPort = Number(rig.scribes[2]!.address.split(':')[1]);
+  const formerPort = site.portOf(2);
   await context.test('`members moved` records an address only when the scribe answers there', async () => {
     await site.stop(2);
     cpSync(rig.pathOf('s2'), rig.pathOf('copy'), { recursive: true });
     const address = await rig.addressOf('new place');
     const early = await moved(`s2=${address}`, '--wait-seconds', '1');
-    assert.equal(early.code, 4);
+    assert.equal(early.code, EXIT.environment);
     assert.match(early.stderr, /waiting up to 1 s/);
-    await rig.startScribe(2, { port: await rig.portOf('new place') });
+    await site.startScribe(2, { port: await rig.portOf('new place') });
     assert.match((await moved(`s2=${address}`)).stdout, new RegExp(`s2 +voter +${address} +ok`));
     await site.untilLearned();
   });
@@ -336,7 +352,7 @@ test('scribes that have moved', async (context) => {
     const foreign = await startRig(context, { scribes: 3 });
     await foreign.scribes[2]!.stop();
     const { address } = await foreign.startScribe(2, { port: formerPort });
-    assert.notEqual((await moved(`s2=${address}`)).code, 0);
+    assert.match((await moved(`s2=${address}`)).stderr, /WRONG_CLUSTER/);
     await site.untilLearned();
   });
 
@@ -360,27 +376,27 @@ test('S40: scribes on old copies of their disks', async (context) => {
     rmSync(directoryOf(number), { recursive: true });
     renameSync(`${directoryOf(number)}.old`, directoryOf(number));
   }
-  const onLeader = () => site.worker.status().scribes.find(({ scribeId }) => scribeId === 's2');
+  const s2AsLeaderSeesIt = () => site.worker.status().scribes.find(({ scribeId }) => scribeId === 's2');
 
   await context.test('`status` and `check` name one such scribe, until it is replaced', async () => {
     await site.stop(2);
     keepCopy(2);
-    await rig.startScribe(2);
+    await site.startScribe(2);
     const index = await site.write();
-    await until('s2 to acknowledge', () => (onLeader()?.durableIndex ?? 0) >= index || undefined);
+    await until('s2 to acknowledge', () => (s2AsLeaderSeesIt()?.durableIndex ?? 0) >= index || undefined);
     assert.doesNotMatch((await site.run('status')).stdout, /fenced/);
     await site.stop(2);
     goBack(2);
-    await rig.startScribe(2);
+    await site.startScribe(2);
     const status = await site.shows('status', /^s2 +\S+ +fenced/m);
     assert.match(status, /^bad: fenced-scribe: scribe s2: its disk has lost entries.*members replace/m);
     const check = await site.run('check');
     assert.match(check.stdout, /scribe s2.*its disk has lost entries/);
-    assert.equal(check.code, 5);
+    assert.equal(check.code, EXIT.foundWrong);
 
     await site.stop(2);
     await site.blankDisk(2);
-    await rig.startScribe(2);
+    await site.startScribe(2);
     await site.members('replace', '--id', 's2');
     assert.doesNotMatch((await site.run('status')).stdout, /fenced/);
   });
@@ -389,18 +405,21 @@ test('S40: scribes on old copies of their disks', async (context) => {
     await site.stop(0, 1);
     for (const number of [0, 1]) {
       keepCopy(number);
-      await rig.startScribe(number);
+      await site.startScribe(number);
     }
-    let lost = 0;
-    for (let count = 0; count < 20; count++) lost = await site.write();
-    await until('s2 to know that all is committed', () => rig.scribes[2]!.status().commitIndex >= lost || undefined);
+    let lastIndex = 0;
+    for (let count = 0; count < 20; count++) lastIndex = await site.write();
+    await until(
+      's2 to know that all is committed',
+      () => rig.scribes[2]!.status().commitIndex >= lastIndex || undefined,
+    );
     await rig.stopAll();
     for (const number of [0, 1]) {
       goBack(number);
-      await rig.startScribe(number);
+      await site.startScribe(number);
     }
     await (await site.startWorker()).ready(LONG);
-    await rig.startScribe(2);
+    await site.startScribe(2);
     const missing = await until('the leader to be told', () => site.worker.status().missing ?? undefined);
     assert.equal(missing.knownBy, 's2');
     await assert.rejects(site.worker.propose(INCREMENT), { outcome: 'not-executed', message: /s2 knows that entry/ });

@@ -122,6 +122,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
     const { found, inSnapshot } = await acknowledgements.readBack(file, command);
     assert.equal(found + inSnapshot, ENTRIES);
     assert.ok(inSnapshot > 0, taken);
+    assert.match(await operate(cluster, 'verify'), /sound \(entries 1 to \d+ were dropped/);
   });
 
   test('the verification fails when only one scribe of three answers', async () => {

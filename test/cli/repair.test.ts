@@ -10,6 +10,7 @@ import { before, describe, test } from 'node:test';
 import { repairDirectory } from '../../src/journal.ts';
 import { ScribeNode } from '../../src/node/scribe/node.ts';
 import { type InspectReport, inspectDirectory } from '../../src/storage/journal.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { freshJournal, makeBatch, TestJournal } from '../storage/temporary.ts';
 import { runHere, succeedHere } from './in-process.ts';
@@ -189,7 +190,7 @@ describe('repair', () => {
   test('S41: repair refuses a directory that another process has open', async () => {
     const directory = damaged(() => {});
     const { journal } = await TestJournal.open(directory);
-    const { code, stderr } = await runHere('repair', '--apply', '--dir', directory);
+    const { code, stderr } = await scriptorium('repair', '--apply', '--dir', directory);
     assert.equal(code, 3);
     assert.match(stderr, /^scriptorium: LOCKED: [^\n]+\n$/);
     await journal.close();

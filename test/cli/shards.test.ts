@@ -18,7 +18,7 @@ import { checkHealth } from '../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../src/ops/operator/monitor/cluster-status.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
-import { runHere, succeedHere } from './in-process.ts';
+import { runAnywhere, runHere, succeedHere } from './in-process.ts';
 import { firstLine, start } from './program.ts';
 
 const PATIENCE_MILLIS = 120_000;
@@ -69,7 +69,7 @@ test('the command line serves, shows and changes the shards of a named machine',
   const serve = (settings: string) => ['--serve', `seats=${join(home, 'one.mjs')},${settings}`];
   const run = (...args: string[]) => succeedHere(...args, ...cluster);
   const fail = async (...args: string[]) => {
-    const { code, stdout, stderr } = await runHere(...args, ...cluster);
+    const { code, stdout, stderr } = await runAnywhere(...args, ...cluster);
     assert.notEqual(code, 0, stdout);
     return stdout + stderr;
   };

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kindsBetween } from '../../src/net/links/permission.ts';
-import { rotation } from '../harness/rotation.ts';
+import { Rotation, rotation } from '../harness/rotation.ts';
 import { HostileCluster } from './hostile-cluster.ts';
 import { at, Bench, batch, sent } from './worker/bench.ts';
 
@@ -14,7 +14,8 @@ const STEPS = 3000;
 
 test('N20: no core throws in any role, whatever well-formed messages arrive and whatever a disk loses', () => {
   const forgeries = new Set<string>();
-  for (const seed of rotation.seeds(SEEDS)) {
+  // The fixed seeds are known to forge every message. The fresh seeds search.
+  for (const seed of new Set([...new Rotation().seeds(SEEDS), ...rotation.seeds(SEEDS / 3)])) {
     const cluster = new HostileCluster(seed);
     try {
       for (let step = 0; step < STEPS; step++) cluster.step();

@@ -247,9 +247,9 @@ test('named logs are restored from archived data blobs', async (context) => {
     damage(firstDataBlob);
     const made = ['--dir', temporaryDirectory(), '--scribe', 'a=127.0.0.1:1', '--segment-mebibytes', '16'];
     const init = ['init', ...made, '--from', url, '--until', `${index}`];
-    const refused = await runHere(...init);
+    const refused = await scriptorium(...init);
     assert.ok(refused.code !== 0 && refused.stderr.includes('--without-lost-data-blobs'), refused.stderr);
-    const { code, stderr } = await runHere(...init, '--without-lost-data-blobs');
+    const { code, stderr } = await scriptorium(...init, '--without-lost-data-blobs');
     assert.equal(code, 0, stderr);
     assert.match(stderr, /log orders has records in lost data blobs, between 1 and \d+/);
   });

@@ -15,9 +15,10 @@ import type { WorkerStatus } from '../../src/net/status/status.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { archiveStats } from '../../src/ops/archive/service/status.ts';
 import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { runHere, succeedHere } from '../cli/in-process.ts';
+import { succeedHere } from '../cli/in-process.ts';
 import { formatCluster } from '../harness/formatted.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { rotation } from '../harness/rotation.ts';
@@ -76,10 +77,10 @@ class Site {
     await formatCluster(directory, Object.fromEntries(scribes.map(({ id, address }) => [id, address])));
   }
 
-  init(...flags: string[]): ReturnType<typeof runHere> {
+  init(...flags: string[]): ReturnType<typeof scriptorium> {
     const { directory, scribes } = this.#layout;
     const members = scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
-    return runHere('init', '--dir', directory, '--segment-mebibytes', '16', ...members, ...flags);
+    return scriptorium('init', '--dir', directory, '--segment-mebibytes', '16', ...members, ...flags);
   }
 
   /** Starts the scribes and the first worker. */

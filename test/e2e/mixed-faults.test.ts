@@ -60,7 +60,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 /** Injects faults under load. Then checks the clients' history, and compares the scribes' logs. */
 async function injectFaults(cluster: Cluster, disk: LoopDisk, seed: number): Promise<void> {
   const random = new Random(seed);
-  using load = eightClients(cluster, seed, `${seed}:`);
+  using load = eightClients(cluster, seed, '');
   load.start();
   for (const fault of Object.values(FAULTS)) {
     await fault(cluster, random, disk);

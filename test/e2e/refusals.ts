@@ -8,19 +8,15 @@ import { join } from 'node:path';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { workerStatus } from '../../src/net/rpc/status-queries.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { runHere } from '../cli/in-process.ts';
-
-/** These commands take over the output or the signals of their process. */
-const NEED_A_PROCESS = ['scribe', 'worker', 'node', 'bench'];
+import { runAnywhere } from '../cli/in-process.ts';
 
 /** Runs `scriptorium ARGS`. It must exit with `exit`, and print `scriptorium: CODE: …` that matches `reason`. */
 export async function assertRefused(
   args: readonly string[],
   expected: { readonly exit: number; readonly code: string; readonly reason: RegExp },
 ): Promise<void> {
-  const { code, stdout, stderr } = await (NEED_A_PROCESS.includes(args[0]!) ? scriptorium : runHere)(...args);
+  const { code, stdout, stderr } = await runAnywhere(...args);
   const said = `${args.join(' ')} ended with ${code} and said: ${stdout}${stderr}`;
   assert.equal(code, expected.exit, said);
   const lines = stderr.trimEnd().split('\n');

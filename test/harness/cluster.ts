@@ -1,9 +1,9 @@
 /**
  * Starts clusters for tests, either as real processes or as a rig, which runs all servers in the test's process.
  *
- * Clusters of real processes rotate through the transports, so that the suite covers all of them. Every second cluster
- * has native links, and the others have `ws` or uWebSockets.js. The length of the test file's name decides where the
- * rotation starts.
+ * Clusters of real processes go through the transports one after another, so that the suite covers all of them. Every second cluster
+ * has native links, and the others have `ws` or uWebSockets.js. The length of the test file's name decides which
+ * transport comes first.
  */
 
 import { basename } from 'node:path';
@@ -14,7 +14,7 @@ import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
 
 let turn = basename(process.argv[1] ?? '').length;
 
-/** Returns the options with the next transport of the rotation. */
+/** Returns the options with the next transport. */
 function inTurn(given: ClusterOptions): ClusterOptions {
   const options = { format: SMALL_SEGMENTS, ...given };
   const transport = ['ws', 'auto', options.tls === true || UWS_DOES_NOT_LOAD ? 'ws' : 'uws', 'auto'][turn++ % 4]!;

@@ -12,13 +12,15 @@ export const SHARES = 16;
 export class Rotation {
   /** The first seed. It is the number that the first seven digits of the hash spell, so a short hash is enough. */
   readonly seed: number;
-  readonly #hasCommit: boolean;
+  readonly hasCommit: boolean;
+  /** The names of all parts among which `shareOf` had to choose by name. */
+  readonly offered = new Set<string>();
   readonly #only: string | undefined;
 
   /** @param only - Makes `shareOf` choose the items whose names contain this text, whatever the commit is. */
   constructor(commit?: string, only?: string) {
     this.seed = commit === undefined ? 1 : Number.parseInt(commit.slice(0, 7), 16);
-    this.#hasCommit = commit !== undefined;
+    this.hasCommit = commit !== undefined;
     this.#only = only;
   }
 
@@ -27,11 +29,17 @@ export class Rotation {
     return Array.from({ length: count }, (_, at) => this.seed + at);
   }
 
-  /** Returns the parts or variants of a test that have their turn: one of a short list, or one share of a long list. */
+  /**
+   * Returns the parts or variants of a test that have their turn: one of a short list, or one share of a long list.
+   * @param nameOf - Gives the name by which `--only` finds a part. Parts that are objects need it.
+   */
   shareOf<Item>(items: readonly Item[], nameOf: (item: Item) => string = String): readonly Item[] {
     const only = this.#only;
-    if (only !== undefined) return items.filter((item) => nameOf(item).includes(only));
-    if (!this.#hasCommit) return items;
+    if (only !== undefined) {
+      for (const item of items) this.offered.add(nameOf(item));
+      return items.filter((item) => nameOf(item).includes(only));
+    }
+    if (!this.hasCommit) return items;
     const turns = Math.min(items.length, SHARES);
     return items.filter((_, at) => at % turns === this.seed % turns);
   }
@@ -45,5 +53,15 @@ export class Rotation {
   }
 }
 
-/** The rotation of this run. The runner sets the variables from its options `--commit` and `--only`. */
-export const rotation = new Rotation(process.env.TEST_COMMIT, process.env.TEST_ONLY);
+// The runner sets these variables from its options `--commit` and `--only`.
+const { TEST_COMMIT, TEST_ONLY } = process.env;
+
+export const rotation = new Rotation(TEST_COMMIT, TEST_ONLY);
+
+// A file's other tests would pass, and so hide that a mistyped `--only` has chosen nothing.
+process.once('beforeExit', () => {
+  const names = [...rotation.offered];
+  if (TEST_ONLY === undefined || names.some((name) => name.includes(TEST_ONLY))) return;
+  console.log(`✖ --only '${TEST_ONLY}' matches none of this file's ${names.length} parts\n${names.join('\n')}`);
+  process.exitCode = 1;
+});

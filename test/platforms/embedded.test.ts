@@ -118,7 +118,7 @@ const BUILDS = (['cjs', 'esm'] as const).flatMap((format) =>
 );
 for (const { format, minify, external } of rotation.shareOf(BUILDS, JSON.stringify))
   test(`a bundle runs the installed package's node: ${JSON.stringify({ format, minify, external })}`, async () => {
-    const folder = project(BUNDLED_APPLICATION, bundledMachine('valibot'));
+    const folder = project(BUNDLED_APPLICATION, bundledMachine(minify ? 'valibot' : 'zod'));
     const file = await bundle(folder, format, minify, external);
     const run = () => runCommand(process.execPath, file, join(folder, 'data'));
     const { code, stdout, stderr } = await run();

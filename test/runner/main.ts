@@ -11,7 +11,7 @@ import { Rotation } from '../harness/rotation.ts';
 import { describeResult, summarize } from './report.ts';
 import { type FileResult, runFile } from './run-file.ts';
 import { runInSlots } from './slots.ts';
-import { ALL_FILES, filesFor, isNamed, tierOf } from './tiers.ts';
+import { ALL_FILES, filesFor, isNamed, onlyComputes, tierOf } from './tiers.ts';
 
 const USAGE = `usage: npm test -- [OPTION …] [FILE-OR-FOLDER …]
 
@@ -22,7 +22,8 @@ Without arguments, runs the quick tests. Named files run whatever their tier is.
   --only TEXT    of the parts that take turns, run those whose names contain TEXT
   --verbose      list each test, and show what it prints; for a single file, at once`;
 
-const FILE_TIMEOUT_SECONDS = 1200;
+/** After this time, a file counts as hung. A file of the lowest priority may have to wait for all others. */
+const TIMEOUT_SECONDS = { usual: 1200, longOrComputing: 4200 };
 
 function refuse(why: string): never {
   console.error(`${why}\n\n${USAGE}`);
@@ -60,9 +61,9 @@ function chooseFiles(): readonly string[] {
   return values.all ? ALL_FILES : ALL_FILES.filter((file) => tierOf(file) === 'quick');
 }
 
-/** A run that takes no turns has the long suites in full, which may take an hour each. */
-const takesNoTurns = values.all || (names.length > 0 && commit === undefined);
-
+/** Such a run has all parts of a long suite, which together may take more than an hour. */
+const hasNoTimeLimit = values.all || (names.length > 0 && commit === undefined);
+/** Nobody works on the host during a whole check, as somebody may beside `npm test`. */
 const ownsHost = names.length === 0 && (values.all || commit !== undefined);
 
 const files = chooseFiles();
@@ -72,8 +73,8 @@ const variables = { TEST_COMMIT: commit, TEST_ONLY: only };
 
 const results: FileResult[] = [];
 await runInSlots(files, ownsHost, async (file, prefix) => {
-  // A file of the lowest priority may get no processor until all others have ended.
-  const timeoutSeconds = takesNoTurns || prefix.length > 0 ? undefined : FILE_TIMEOUT_SECONDS;
+  const limit = tierOf(file) === 'long' || onlyComputes(file) ? 'longOrComputing' : 'usual';
+  const timeoutSeconds = hasNoTimeLimit ? undefined : TIMEOUT_SECONDS[limit];
   const result = await runFile(file, { prefix, variables, timeoutSeconds, isLive });
   results.push(result);
   console.log(describeResult(isLive ? { ...result, output: '' } : result, values.verbose).trimEnd());

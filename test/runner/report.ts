@@ -2,19 +2,20 @@
 import { sum } from '../../src/base/statistics.ts';
 import { formatTable } from '../../src/cli/output.ts';
 import type { FileResult } from './run-file.ts';
+import { onlyComputes } from './tiers.ts';
 
 const SLOWEST_FILES = 10;
 /** The failures that are repeated at the end share this many characters. */
 const REPEATED_CHARACTERS = 1800;
-/** A line with which a simulator says how to repeat a failing seed. */
-const SEED_COMMAND = /repeat: npm run sim .*/g;
+/** The lines with which a simulator says how to repeat a failing seed, and how to keep it. */
+const ABOUT_A_SEED = /repeat: npm run sim .*|keep: \{.*/g;
 
 /** Returns a file's line, followed by its output if it has failed. Skipped tests are always shown, with their reason. */
 export function describeResult(result: FileResult, isVerbose: boolean): string {
   const { file, passed, failed, seconds, cpuSeconds, output } = result;
   const isShown = (line: string): boolean => (isVerbose || failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line));
   return [
-    `${failed > 0 ? '✖' : '✔'} ${file}: ${passed} tests in ${seconds.toFixed(1)} s (CPU ${cpuSeconds.toFixed(1)} s)`,
+    `${failed > 0 ? '✖' : '✔'} ${file}: ${passed + failed} tests in ${seconds.toFixed(1)} s (CPU ${cpuSeconds.toFixed(1)} s)`,
     ...output
       .split('\n')
       .filter(isShown)
@@ -26,7 +27,7 @@ export function describeResult(result: FileResult, isVerbose: boolean): string {
 const folderOf = ({ file }: FileResult): string =>
   file.startsWith('sim/system/') ? 'sim/system' : file.split('/')[0]!;
 
-/** Returns a table of the groups that took the most processor time. */
+/** Returns a table of the times of groups of files, the slowest first. A file may be slow by computing or by waiting. */
 function timesBy(
   heading: string,
   nameOf: (result: FileResult) => string,
@@ -35,29 +36,25 @@ function timesBy(
 ) {
   const rows = [...new Set(results.map(nameOf))].map((name) => {
     const group = results.filter((result) => nameOf(result) === name);
-    const total = (key: 'seconds' | 'cpuSeconds'): number => Math.round(sum(group.map((result) => result[key])));
-    return [name, total('cpuSeconds'), total('seconds')] as const;
+    const total = (of: (result: FileResult) => number): number => Math.round(sum(group.map(of)));
+    // The elapsed time of a file that only computes is mostly a wait for the other files.
+    const delay = total(({ file, cpuSeconds, seconds }) => (onlyComputes(file) ? cpuSeconds : seconds));
+    return { delay, cells: [name, total(({ cpuSeconds }) => cpuSeconds), total(({ seconds }) => seconds)] };
   });
-  return formatTable([
-    [heading, 'CPU s', 'elapsed s'],
-    ...rows.sort((left, right) => right[1] - left[1]).slice(0, count),
-  ]);
+  const slowest = rows.sort((left, right) => right.delay - left.delay).slice(0, count);
+  return formatTable([[heading, 'CPU s', 'elapsed s'], ...slowest.map(({ cells }) => cells)]);
 }
 
 /** Returns the beginning of a file's first failure, and the commands that repeat its failures. */
 function describeFailure({ file, output }: FileResult, flags: readonly string[], characters: number): string {
   const lines = output.split('\n');
-  const telling = lines
-    .slice(
-      Math.max(
-        0,
-        lines.findIndex((line) => line.includes('✖')),
-      ),
-    )
+  const firstFailure = lines.findIndex((line) => line.includes('✖'));
+  const shown = lines
+    .slice(Math.max(0, firstFailure))
     .filter((line) => !/^\s*(at .*\bnode:|ok - |✔|$)/.test(line))
     .map((line) => `  ${line.trim()}`);
-  const commands = new Set(output.match(SEED_COMMAND) ?? [`repeat: npm test -- ${[...flags, file].join(' ')}`]);
-  return [`${file} failed:`, telling.join('\n').slice(0, characters), ...commands].join('\n');
+  const commands = new Set(output.match(ABOUT_A_SEED) ?? [`repeat: npm test -- ${[...flags, file].join(' ')}`]);
+  return [`${file} failed:`, shown.join('\n').slice(0, characters), ...commands].join('\n');
 }
 
 /**

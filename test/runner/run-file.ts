@@ -39,6 +39,7 @@ let countedTicks = 0;
 
 /** Returns the processor time of the child processes that have ended since the last call, with their descendants. */
 function takeCpuSeconds(): number {
+  // These are the fields cutime and cstime.
   const [user, system] = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)!.split(' ').slice(13).map(Number);
   const ticks = user! + system! - countedTicks;
   countedTicks += ticks;
@@ -57,7 +58,9 @@ export async function runFile(file: string, options: FileOptions): Promise<FileR
   const child = spawn(command!, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] });
   const pipes = [child.stdout, child.stderr];
   let printed = '';
+  let hasHung = false;
   const giveUp = (): void => {
+    hasHung = true;
     printed += `\n✖ the file has not ended within ${timeoutSeconds} s, and was killed\n`;
     child.kill('SIGKILL');
     for (const pipe of pipes) pipe.destroy(); // a server that the test has left behind may hold them open
@@ -68,6 +71,10 @@ export async function runFile(file: string, options: FileOptions): Promise<FileR
       printed += text;
       if (isLive) process.stdout.write(text);
     });
+  let cpuSeconds = 0;
+  child.once('exit', () => {
+    cpuSeconds = takeCpuSeconds();
+  });
   const [code] = await once(child, 'close');
   clearTimeout(timer);
   const output = stripVTControlCharacters(printed);
@@ -76,10 +83,10 @@ export async function runFile(file: string, options: FileOptions): Promise<FileR
   return {
     file,
     passed: count('pass'),
-    failed: Math.max(count('fail') + count('cancelled'), code === 0 && count('tests') > 0 ? 0 : 1),
+    failed: Math.max(count('fail') + count('cancelled'), code === 0 && !hasHung && count('tests') > 0 ? 0 : 1),
     skipped: count('skipped'),
     seconds: (performance.now() - began) / 1000,
-    cpuSeconds: takeCpuSeconds(),
+    cpuSeconds,
     output,
   };
 }

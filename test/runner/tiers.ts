@@ -2,6 +2,7 @@
  * Says which test files a run has. A name in this file is a test file or a folder of test/. Each file is in one tier:
  *
  * - `quick` files run in `npm test`. They need neither root nor tools, and no real timer decides their result.
+ *   The exception is e2e/lost-leader, which has a real cluster.
  * - `regular` files, which match no name below, run in every `.ci/run`. A file with several long parts stays regular,
  *   and lets its parts take turns (see `shareOf` in harness/rotation.ts).
  * - `long` files take turns. Each `.ci/run` has the share that its commit's hash chooses.
@@ -149,7 +150,7 @@ const NOT_QUICK = [
   'tools/bench/run-report',
 ];
 
-/** Each long file, and about how many seconds of processor time it takes. The times serve only to balance the shares. */
+/** Each long file (not a folder), and about how many seconds of processor time it takes. The times serve only to balance the shares. */
 const LONG: Readonly<Record<string, number>> = {
   // Other versions of this package, of Node.js and of its tools.
   'e2e/upgrade/upgrade': 400,
@@ -185,7 +186,7 @@ const LONG: Readonly<Record<string, number>> = {
 };
 
 /** The regular files that take longest start first, after the long files, so that none of them runs alone in the end. */
-const LONGEST = [
+const START_ORDER = [
   'sim/system/search',
   'sim/search',
   'e2e/fleet',
@@ -232,9 +233,9 @@ export function filesFor({ shareOfFiles }: Rotation): string[] {
   return ALL_FILES.filter((file) => tierOf(file) !== 'long' || share.includes(file));
 }
 
-/** Files with lower numbers start first. */
+/** Files with lower numbers start first. A file that START_ORDER does not name gets the highest number. */
 export const startOrderOf = (file: string): number =>
-  tierOf(file) === 'long' ? -1 : [...LONGEST, file].findIndex((name) => isNamed(name, file));
+  tierOf(file) === 'long' ? -1 : [...START_ORDER, file].findIndex((name) => isNamed(name, file));
 
 const IN_VIRTUAL_TIME = ['model', 'sim', 'transcripts'];
 const ON_DISKS_IN_MEMORY = ['native/exhaustive', 'native/mutants', 'native/native', 'native/sanitizers'];
@@ -252,7 +253,7 @@ export const NAMES = [
   QUICK,
   NOT_QUICK,
   LONG_FILES,
-  LONGEST,
+  START_ORDER,
   IN_VIRTUAL_TIME,
   ON_DISKS_IN_MEMORY,
   USING_THE_REGISTRY,

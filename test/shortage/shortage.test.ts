@@ -16,8 +16,8 @@ import type { ACTS } from './acts.ts';
 import { PLAN_BYTES, type Shortage } from './injector.ts';
 
 /** At how many repetitions of each distinct call a shortage begins. See sweep.ts. */
-const REPETITIONS = { firstCall: 0, eachCall: 1 };
-const { firstCall, eachCall } = REPETITIONS;
+const firstCall = 0;
+const eachCall = 1;
 const shim = join(temporaryDirectory(), 'shim.so');
 
 /** For each act: who does what, and for each kind of shortage, where a shortage begins. */

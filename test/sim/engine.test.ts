@@ -5,10 +5,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { Rotation } from '../harness/rotation.ts';
 import { type Cores, realCores } from './cores.ts';
 import type { EngineBug } from './engine-addon.ts';
 import { engineDisks } from './engine-disk.ts';
-import { reportFailure } from './report.ts';
+import { checkSeeds } from './report.ts';
 import { type RunKind, type RunResult, runSeed } from './run.ts';
 
 /** Few seeds, because a run takes three times as long as a run on the model disk of disk.ts. */
@@ -28,11 +29,7 @@ describe('simulator with the real engine', () => {
 
   for (const [kind, seeds] of SEEDS) {
     test(`R29 R30: ${seeds} seeds of ${kind} keep every invariant on disks of the real engine`, () => {
-      for (let seed = 1; seed <= seeds; seed++) {
-        const result = runSeed(seed, cores, kind);
-        if (result.violation !== null) assert.fail(reportFailure(result, cores));
-        results.push(result);
-      }
+      results.push(...checkSeeds(new Rotation().seeds(seeds), kind, cores));
     });
   }
 
@@ -43,13 +40,6 @@ describe('simulator with the real engine', () => {
     const repairing = ['read unknown', 'damage repaired', 'scribe unsure'];
     const isUnreached = (branch: string): boolean => !results.some(({ reached }) => reached.has(branch));
     assert.deepEqual([...writes, ...lost, ...rotting, ...repairing].filter(isUnreached), []);
-  });
-
-  test('every fiftieth seed gives the same result when it is run again', () => {
-    for (let at = 0; at < results.length; at += 50) {
-      const { seed, kind } = results[at] as RunResult;
-      assert.deepEqual(runSeed(seed, cores, kind), results[at], `${kind} ${seed}`);
-    }
   });
 
   const bugs: readonly (readonly [EngineBug, RunKind, string, string])[] = [

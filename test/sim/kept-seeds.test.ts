@@ -6,11 +6,15 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { realCores } from './cores.ts';
+import { engineDisks } from './engine-disk.ts';
+import { reportFailure } from './report.ts';
 import { type RunKind, runSeed } from './run.ts';
 
 interface KeptSeed {
   readonly seed: number;
   readonly kind: RunKind;
+  /** Present if the scribes write with the real journal. */
+  readonly engine?: 'real';
   readonly leftOut: readonly number[];
   /** The invariant that was broken, and the bug that broke it. */
   readonly found: string;
@@ -21,9 +25,11 @@ const kept = JSON.parse(
 ) as readonly KeptSeed[];
 
 describe('kept seeds', () => {
-  for (const { seed, kind, leftOut, found } of kept) {
+  for (const { seed, kind, engine, leftOut, found } of kept) {
     test(`seed ${seed} of kind ${kind} keeps every invariant (it once found ${found})`, () => {
-      assert.equal(runSeed(seed, realCores, kind, new Set(leftOut)).violation, null);
+      const cores = engine === 'real' ? { ...realCores, newDisk: engineDisks() } : realCores;
+      const result = runSeed(seed, cores, kind, new Set(leftOut));
+      if (result.violation !== null) assert.fail(reportFailure(result, cores));
     });
   }
 });

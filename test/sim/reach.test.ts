@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
+import { Rotation } from '../harness/rotation.ts';
 import { STAGES } from './faults.ts';
 import { FAULT_KINDS } from './plan.ts';
 import { checkSeeds } from './report.ts';
@@ -16,21 +17,20 @@ class Runs {
 
   constructor(kind: RunKind, count: number) {
     this.count = count;
-    const seeds = Array.from({ length: count }, (_, at) => at + 1);
     before(() => {
-      this.results = checkSeeds(seeds, kind);
+      this.results = checkSeeds(new Rotation().seeds(count), kind);
     });
   }
 
-  /** Fails unless the runs have more than `least` of `what` on average. */
-  assertAbove(least: number, what: string, of: (result: RunResult) => number | undefined): void {
+  /** Fails unless the runs have more of `what` than `average` in each run. */
+  assertAbove(average: number, what: string, of: (result: RunResult) => number | undefined): void {
     const total = this.results.reduce((sum, result) => sum + (of(result) ?? 0), 0);
-    assert.ok(total > least * this.count, `${what}: only ${total} in ${this.count} runs`);
+    assert.ok(total > average * this.count, `${what}: only ${total} in ${this.count} runs`);
   }
 
-  /** Fails unless the runs take each of the branches more than `least` times on average. */
-  assertReach(branches: readonly string[], least = 0): void {
-    for (const branch of branches) this.assertAbove(least, branch, ({ reached }) => reached.get(branch));
+  /** Fails unless the runs take each of the branches more often than `average` in each run. */
+  assertReach(branches: readonly string[], average = 0): void {
+    for (const branch of branches) this.assertAbove(average, branch, ({ reached }) => reached.get(branch));
   }
 
   assertServeClients(): void {
@@ -152,6 +152,6 @@ describe('runs with repeated calls', () => {
 describe('long runs', () => {
   const runs = new Runs('long', 10);
 
-  test('last so long that fifty of them are a day', () =>
+  test('last about half an hour each', () =>
     runs.assertAbove(86_400_000 / 50, 'simulated milliseconds', ({ simulatedMillis }) => simulatedMillis));
 });

@@ -36,14 +36,15 @@ export function reportFailure(failed: RunResult, cores: Cores, limit = 60): stri
   const leftOut = shrink(failed, cores);
   const { lines } = replaySeed(seed, cores, limit, kind, leftOut);
   const numbers = [...leftOut].sort((left, right) => left - right);
-  const engine = cores.newDisk === undefined ? '' : ' --engine real';
+  const isOnEngine = cores.newDisk !== undefined;
+  const kept = { seed, kind, ...(isOnEngine && { engine: 'real' }), leftOut: numbers, found: violation?.invariant };
   return [
     `seed ${seed} breaks ${violation?.message}`,
     `${faultCount - leftOut.size} of its ${faultCount} faults matter`,
     LEGEND,
     ...lines,
-    `repeat: npm run sim -- --seed ${seed} --kind ${kind}${engine} --leave-out '${numbers}' --verbose`,
-    `keep: { "seed": ${seed}, "kind": "${kind}", "leftOut": [${numbers}], "found": "${violation?.invariant}" } in test/seeds/kept.json`,
+    `repeat: npm run sim -- --seed ${seed} --kind ${kind}${isOnEngine ? ' --engine real' : ''} --leave-out '${numbers}' --verbose`,
+    `keep: ${JSON.stringify(kept)} in test/seeds/kept.json`,
   ].join('\n');
 }
 

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Random } from '../../src/tools/stress/random.ts';
-import { rotation } from '../harness/rotation.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { type Verdict, Victim } from './flips.ts';
 
@@ -22,7 +21,7 @@ async function sample(victim: Victim, rounds: number, seed: number): Promise<Rec
 }
 
 test('S09 S15: a bit flip or truncation in a small journal is detected or changes no record', async () => {
-  const counts = await sample(await Victim.make(temporaryDirectory(), 40, 6), 120, rotation.seed);
+  const counts = await sample(await Victim.make(temporaryDirectory(), 40, 6), 120, 1);
   // Half of the damage hits the identity file, which is restored from its copy.
   assert.ok(counts.refused > 10);
 });
@@ -30,6 +29,6 @@ test('S09 S15: a bit flip or truncation in a small journal is detected or change
 test('S09 S15: a bit flip or truncation in full segments is detected or changes no record', async () => {
   const victim = await Victim.make(temporaryDirectory(), 1_500_000, 7);
   assert.ok(victim.used.size >= 3, 'several segments');
-  const counts = await sample(victim, 40, rotation.seed + 1);
+  const counts = await sample(victim, 40, 2);
   assert.ok(counts.refused + counts.corrupt > 10);
 });

@@ -237,7 +237,6 @@ function assertCanonical(frame: Buffer): void {
 // read such a frame or throw a ScriptoriumError.
 
 const FRAMES = 50_000;
-const SEED = rotation.seed;
 /** Byte values at the boundaries of lengths, counts and numbers. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff];
 
@@ -253,7 +252,7 @@ function distort(frame: Uint8Array, random: Random): Uint8Array {
 }
 
 test(`N03 N05 N20: each of ${FRAMES} hostile frames decodes or throws a ScriptoriumError`, (context) => {
-  const random = new Random(SEED);
+  const random = new Random(rotation.seed);
   let refused = 0;
   for (let count = 0; count < FRAMES; count += 1) {
     const { name, frame, decode } = random.pick(SAMPLES);

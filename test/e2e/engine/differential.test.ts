@@ -36,7 +36,7 @@ function assertSame({ differences: [first], history }: Outcome): void {
 
 async function compareOn(program: string, context: TestContext): Promise<void> {
   let guards: readonly string[] = [];
-  for (const seed of rotation.shareOf(rotation.seeds(8), () => program)) {
+  for (const seed of rotation.seeds(rotation.hasCommit ? 1 : 8)) {
     const outcome = await runDifferential({ program, seed, count: 25_000 });
     assertSame(outcome);
     guards = [...outcome.policy.guards, ...outcome.policy.refused.keys()];

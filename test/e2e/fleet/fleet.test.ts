@@ -257,7 +257,7 @@ const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise
   'stress finds scribes that acknowledge before their fsync': { hasOnlySsh: true, run: liarIsFound },
 };
 
-/** Rejects at Ctrl-C, so that the hosts and their loop devices are still removed. */
+/** Rejects at Ctrl-C, so that the hosts and their loop devices are still removed. No further part starts then. */
 const interrupted = new Promise<never>((_, reject) => {
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => reject(new Error(signal)));
 });
@@ -268,6 +268,7 @@ if (!skip) await isolate(import.meta.filename);
 
 for (const [name, part] of rotation.shareOf(Object.entries(PARTS), ([name]) => name))
   test(name, { skip }, async () => {
+    await Promise.race([interrupted, Promise.resolve()]);
     const hosts = await Hosts.start(part);
     try {
       await Promise.race([part.run(hosts), interrupted]);

@@ -33,8 +33,6 @@ const WAYS = [
   { isOldFirst: true, how: 'stops' },
   { isOldFirst: false, how: 'vanishes' },
 ] as const;
-/** From the fourth replacement on, the old host is itself a replacement. */
-const REPLACEMENTS = WAYS.length;
 
 type Listing = 'one DNS name' | 'lists of addresses';
 
@@ -144,7 +142,8 @@ async function replaceAll(operator: Operator): Promise<void> {
   await operator.untilReady(hosts);
   await using client = await Client.connect({ workers: hosts.map(addressOf), secret: operator.secret });
   const { acknowledged, stop } = startWriters(client);
-  for (let round = 0; round < REPLACEMENTS; round++) {
+  // In the fourth round, the old host is itself a replacement.
+  for (let round = 0; round < WAYS.length; round++) {
     const [old, ...staying] = hosts as [HostNumber, ...HostNumber[]];
     const fresh = hosts.at(-1)! + 1;
     const { isOldFirst, how } = WAYS[round % WAYS.length]!;

@@ -275,7 +275,6 @@ test('servers with optional certificates connect to servers with and without cer
 const CALLERS = 2000;
 /** Callers of each kind that do a full handshake, for every 48 cheap callers. They are 4 % of all callers. */
 const WHOLE_HANDSHAKES = 1;
-const SEED = rotation.seed;
 /** The start of a TLS record with a ClientHello. */
 const TLS_RECORD = [0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3];
 
@@ -325,7 +324,7 @@ test(`N09 N11 N17: a port admits none of ${CALLERS} callers that lack a certific
   });
   const { host } = port;
   const address = { host, port: port.port };
-  const random = new Random(SEED);
+  const random = new Random(rotation.seed);
   const foreign = keysIn(await certified(await newAuthority(), { role: 'scribe', id: 'b' }));
   const anonymous = createSecureContext();
   const secure = (secureContext: SecureContext): Socket =>

@@ -6,7 +6,8 @@ import { Piscina } from 'piscina';
 import type { Outcome, Task } from './run.ts';
 import type { ScenarioName } from './scenarios.ts';
 
-// Each simulated process has its own copy of the code, which V8 optimizes anew. That effort rarely pays off.
+// Each simulated process has its own copy of the code, which V8 optimizes anew. That effort rarely pays off, so
+// V8 is told to inline nothing, and on Node.js 20 also to optimize later.
 setFlagsFromString('--no-turbo-inlining');
 if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=1000000');
 

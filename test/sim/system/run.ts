@@ -28,9 +28,14 @@ export interface Outcome {
 
 let unchanged: Promise<Shipped> | undefined;
 
+function codeWith(patches: Task['patches']): Promise<Shipped> {
+  if (patches !== undefined) return loadShipped(patches);
+  unchanged ??= loadShipped();
+  return unchanged;
+}
+
 export async function runTask({ scenario, seed, patches }: Task): Promise<Outcome> {
-  if (patches === undefined) unchanged ??= loadShipped();
-  const world = new World(seed, await (patches === undefined ? unchanged! : loadShipped(patches)));
+  const world = new World(seed, await codeWith(patches));
   const broken = await world.run(() => SCENARIOS[scenario](world));
   const violation = broken && { invariant: broken.invariant, message: broken.message };
   return { violation, trace: world.trace, events: world.events };

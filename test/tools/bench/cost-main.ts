@@ -26,6 +26,7 @@ const WARM_CALLS = 300_000;
 const SAMPLED_CALLS = 100_000;
 const SINGLE_WRITES = 1000;
 const COUNTED_WRITES = 200;
+const MAX_TRACES = 30;
 /** The shortest timer of a write's path is the journal's: it writes a seal when it has been idle for 5 ms. */
 const MAX_PAUSE_MILLIS = 4;
 
@@ -134,7 +135,7 @@ function namesOfCalls(): Map<string, string> {
 }
 
 /** Returns the 10th percentile of the counts. The compiler, the garbage collector and contended locks add to some writes. */
-function undercut(writes: readonly (readonly string[])[], isCounted: (call: string) => boolean): number {
+function tenthPercentile(writes: readonly (readonly string[])[], isCounted: (call: string) => boolean): number {
   const counts = writes.map((calls) => calls.filter(isCounted).length).sort((left, right) => left - right);
   return counts[Math.floor(counts.length / 10)]!;
 }
@@ -150,11 +151,11 @@ interface TracedWrite {
 /**
  * Traces a series of writes, and returns the system calls of those that can be counted. It leaves out the writes that not
  * all scribes answered, which would look too cheap. It also leaves out the writes on both sides of a pause, because a
- * timer may have added to them. A busy host makes more pauses, and so only makes the result shorter.
+ * timer may have added to them. A busy host makes more pauses, and so only leaves fewer writes.
  */
 async function undisturbedWrites(names: ReadonlyMap<string, string>): Promise<string[][]> {
   const writes: TracedWrite[] = [];
-  const answeredAt = new Map<string, number>();
+  const lastSentMillis = new Map<string, number>();
   for (const [, pid, thread, time, number] of (await traceWrites()).matchAll(
     /^ *(\d+)\/(\d+) +([\d.]+): +NR (\d+)/gm,
   )) {
@@ -168,9 +169,9 @@ async function undisturbedWrites(names: ReadonlyMap<string, string>): Promise<st
         ?.calls.push(`${isScribe ? 'scribes' : 'leader'}${pid === thread ? '' : ' (other threads)'} ${name}`);
     if (/^send/.test(name) || (pid === thread && /^write/.test(name))) {
       writes.at(-1)?.senders.add(pid!);
-      answeredAt.set(pid!, millis);
+      lastSentMillis.set(pid!, millis);
     }
-    if (isScribe && /^recv/.test(name) && millis - (answeredAt.get(pid!) ?? 0) > MAX_PAUSE_MILLIS)
+    if (isScribe && /^recv/.test(name) && millis - (lastSentMillis.get(pid!) ?? 0) > MAX_PAUSE_MILLIS)
       for (const write of writes.slice(-2)) write.hasPause = true;
   }
   return writes.filter((it) => it.senders.size === cluster.pids.length && !it.hasPause).map(({ calls }) => calls);
@@ -180,16 +181,20 @@ async function systemCalls(): Promise<Count> {
   // Until a journal's window of recent blocks is full, each block takes new memory.
   await repeat(propose, 3 * SINGLE_WRITES, 1);
   const names = namesOfCalls();
-  const whole: string[][] = [];
-  while (whole.length < COUNTED_WRITES) whole.push(...(await undisturbedWrites(names)));
-  whole.sort((left, right) => left.length - right.length);
-  const lengthAt = (share: number): number => whole[Math.floor(whole.length * share)]!.length;
-  const cheapest = whole.slice(0, whole.length / 5);
+  const writes: string[][] = [];
+  for (let traces = 0; writes.length < COUNTED_WRITES; traces++) {
+    if (traces === MAX_TRACES) throw new Error(`only ${writes.length} writes of ${traces} traces can be counted`);
+    writes.push(...(await undisturbedWrites(names)));
+  }
+  writes.sort((left, right) => left.length - right.length);
+  const lengthAt = (share: number): number => writes[Math.floor(writes.length * share)]!.length;
+  const cheapest = writes.slice(0, writes.length / 5);
   const tally = new Tally();
   for (const call of cheapest.flat()) tally.add(call, 1 / cheapest.length);
-  const ofScribe = (who: RegExp): number => undercut(whole, (call) => who.test(call)) / (cluster.pids.length - 1);
+  const ofScribe = (who: RegExp): number =>
+    tenthPercentile(writes, (call) => who.test(call)) / (cluster.pids.length - 1);
   return {
-    total: undercut(whole, (call) => !/poll|futex/.test(call)),
+    total: tenthPercentile(writes, (call) => !/poll|futex/.test(call)),
     scribe: { total: ofScribe(/^scribes/), eventLoop: ofScribe(/^scribes \w/) },
     parts: [...tally.from(0.1), `${lengthAt(0.1)} with waits, and ${lengthAt(0.5)} in the median write`],
   };
