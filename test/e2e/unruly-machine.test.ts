@@ -9,6 +9,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { runHere, succeedHere } from '../cli/in-process.ts';
 import { succeed } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
+import { writeTree } from '../harness/temporary.ts';
 import { verifyLogs } from './operations.ts';
 import { assertRefused, whereAllStopped } from './refusals.ts';
 
@@ -81,8 +82,8 @@ describe('a state machine', () => {
     await cluster.endAfter(async () => {
       const [worker] = cluster.workers;
       const from = ['worker', '--cluster', cluster.clusterFile, '--id', 'w1', '--listen', worker!.address];
-      const module = join(import.meta.dirname, 'refusals.js');
-      const reason = /refusals\.js cannot be loaded: it exports no state machine/;
+      const module = join(writeTree({ 'helper.mjs': 'export const limit = 1;' }), 'helper.mjs');
+      const reason = /helper\.mjs cannot be loaded: it exports no state machine/;
       await assertRefused([...from, '--machine', module], { exit: 2, code: 'BAD_OPTION', reason });
       const absent = join(cluster.directory, 'absent.js');
       const missing = /there is no file .*absent\.js/;
