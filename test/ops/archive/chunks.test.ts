@@ -188,6 +188,15 @@ test('uploads by several leaders and runs of retention may overlap in any way', 
       [3, requests],
       [5, ALL],
     ]);
+  // The upload of snapshot 20 ends only after a run for 40 has deleted snapshot 30, which had bypassed it.
+  for (let requests = 14; requests < 22; requests++)
+    await overlap([
+      [0, 2],
+      [1, 10],
+      [2, 9],
+      [0, 1],
+      [5, requests],
+    ]);
   const step = fc.tuple(fc.nat(jobs.length - 1), fc.integer({ min: 1, max: 20 }));
   await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 6, maxLength: 16 }), overlap), {
     numRuns: 50,

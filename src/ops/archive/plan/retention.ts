@@ -48,7 +48,8 @@ const STEP_KEYS = 1000;
  * A restore starts from a snapshot, or from the segment with entry 1. Such a starting point is deleted before the
  * objects that a restore from it would need. So if the deletion is interrupted, every remaining starting point works.
  *
- * To save requests, the listing of each folder stops soon after it has passed the base.
+ * To save requests, the listing of each folder stops soon after it has passed the base. Only the check before chunks are
+ * deleted lists the later snapshots too.
  */
 export async function* replacedBy(
   list: List,
@@ -75,15 +76,17 @@ export async function* replacedBy(
     // older chunk that the base does not name. But two leaders may have given one parent two children. The chunks then
     // wait until the base has passed both children.
     let isBypassed = false;
+    const laterParents = new Set<number>();
     yield* steps(list(FOLDERS.parents), (key) => {
       const found = parseParentKey(key);
       if (found === null) return null;
-      if (found.index >= index) return 'end';
-      isBypassed ||= found.child.index >= index && uploadOf(found.child) !== uploadOf(name);
+      if (found.index >= index) laterParents.add(found.index);
+      else isBypassed ||= found.child.index >= index && uploadOf(found.child) !== uploadOf(name);
       return found.child.index < index ? 'delete' : 'keep';
     });
-    // A concurrent run with a newer base may have deleted the evidence of a bypass. But it deletes this base first.
-    if (!isBypassed && (await isListed(list, name))) {
+    // A run with a newer base may have deleted the evidence of a bypass. But it has then deleted this base first, or, if
+    // this base has arrived too late for that, the parent of a later snapshot.
+    if (!isBypassed && (await areListed(list, name, laterParents))) {
       const named = new Set(chunks.map(({ digest }) => digest));
       yield* steps(list(FOLDERS.parts), (key) => {
         const chunk = parseChunkKey(key);
@@ -126,9 +129,14 @@ export async function* replacedBy(
   });
 }
 
-async function isListed(list: List, name: SnapshotName): Promise<boolean> {
-  for await (const { key } of list(FOLDERS.snapshots, FOLDERS.snapshots + uploadOf(name)))
-    if (key >= snapshotKey(name)) return key === snapshotKey(name);
+/** Returns whether the archive has the snapshot `base`, and a snapshot at each of the `later` indexes. */
+async function areListed(list: List, base: SnapshotName, later: ReadonlySet<number>): Promise<boolean> {
+  const missing = new Set<string | number | undefined>([snapshotKey(base), ...later]);
+  for await (const { key } of list(FOLDERS.snapshots, FOLDERS.snapshots + uploadOf(base))) {
+    missing.delete(key);
+    missing.delete(parseSnapshotKey(key)?.index);
+    if (missing.size === 0) return true;
+  }
   return false;
 }
 
