@@ -13,6 +13,9 @@
  * The leader also removes a running voter once all other nodes have taken it off their lists. The rollout waits for
  * that too, because stopping the voter before then could end the quorum, as when two nodes become one.
  *
+ * Lists name voters by their addresses. So after nodes have exchanged addresses, the rollout waits until the leader has
+ * recorded that. Until then, a shorter list would seem to name the voter that is to leave.
+ *
  * The other shards follow such a change a little later. A node that is not ready stays so until they all have (R36). A
  * node that serves goes on serving, so that one lagging shard does not take the others out of the load balancer.
  */
@@ -62,6 +65,11 @@ const addressesOf = (servers: readonly { readonly address: string }[]): string[]
 /** Returns why a replaced host keeps this node from being ready, or null if none does. */
 export function whyHeldBack(facts: RolloutFacts): string | null {
   const { ownAddress, listed, otherVoters, hasServed } = facts;
+  const confused = otherVoters.find(
+    ({ address, isAlive }) => isAlive && (address === ownAddress || address === facts.configuredAddress),
+  );
+  if (confused !== undefined && !hasServed)
+    return `this node and scribe ${confused.scribeId} have both used ${confused.address}, and the leader has not yet recorded where each is now`;
   // If a voter has moved to the address of a dead voter, then a list with that address does not mean the dead voter.
   const taken = [facts.configuredAddress, ...addressesOf(otherVoters.filter(({ isAlive }) => isAlive))];
   const isDisplaced = ({ address, isAlive }: Voter): boolean => !isAlive && taken.includes(address);

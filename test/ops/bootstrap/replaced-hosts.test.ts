@@ -148,6 +148,22 @@ test('a node is not ready while a dead voter counts whose address another voter 
   assert.match(why ?? '', /at b .* until the leader has removed it$/);
 });
 
+test('after an exchange of addresses, a node is not ready until the configuration has both new addresses', () => {
+  /** The node has moved from a to b, and the other voter from b to a. */
+  const why = (configuredAddress: string, ofOther: string) =>
+    whyHeldBack({
+      ownAddress: 'b',
+      configuredAddress,
+      listed: [...'ab'],
+      otherVoters: [{ scribeId: 'other', storageUuid: 'other', address: ofOther, isAlive: true }],
+      lists: null,
+      hasServed: false,
+      leads: false,
+    });
+  for (const early of [why('a', 'b'), why('a', 'a'), why('b', 'b')]) assert.match(early ?? '', /not yet recorded/);
+  assert.equal(why('b', 'a'), null);
+});
+
 test("the leader's spares count as listed, so the outage of a former spare is an ordinary outage", () => {
   const status = { workerId: 'w', peers: [...'abc'], spares: { spares: [{ address: 's' }] } };
   assert.deepEqual(listIn('w:1', status as unknown as WorkerStatus).peers, [...'abcs']);
