@@ -162,6 +162,7 @@ export async function archive(world: World): Promise<void> {
   await dropLog({ ...scene, workload });
   await demandArchiveCaughtUp(scene);
   await demandMarks(scene);
+  await world.sleep(5000); // the leader may still owe a state hash to a worker that has just started
   const { puts } = world.bucket;
   await world.sleep(10_000);
   demand(world.bucket.puts === puts, 'idle-uploads', () => `${world.bucket.puts - puts} puts`);

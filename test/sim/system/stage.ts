@@ -111,6 +111,7 @@ export async function replaceScribe(
     .formatNonVoter(cluster.file, fresh.name, cluster.directoryOf(fresh));
   cluster.startScribe(fresh);
   await meanwhile(old);
+  await world.until(5000, () => fresh.node !== null); // the command `members replace` also waits for a starting scribe
   const { contacts } = cluster;
   const leader = await findLeader(contacts);
   const member = await nonVoterAt(`127.0.0.1:${fresh.port}`, contacts, leader.status.configuration);
