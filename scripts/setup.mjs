@@ -251,8 +251,9 @@ await runScript(() =>
     const toRun = process.argv.includes('--to-run');
     await installPackages(toRun);
     await buildNative();
-    if (!toRun) await buildSimulatedEngine();
-    await compileTypeScript(toRun);
+    // The simulator's engine is built on one processor. Both steps must have ended before the lock is released.
+    const results = await Promise.allSettled([toRun || buildSimulatedEngine(), compileTypeScript(toRun)]);
+    for (const { status, reason } of results) if (status === 'rejected') throw reason;
     copyFiles();
     deleteLeftovers();
   }),
