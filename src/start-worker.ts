@@ -150,7 +150,7 @@ export interface ClusterPeers {
    */
   readonly previousSecret?: string | Uint8Array | undefined;
   /**
-   * The number of scribes, if `peers` is one DNS name that has an address for each.
+   * The number of voters, if `peers` is one DNS name that has an address for each scribe.
    * @defaultValue none
    */
   readonly peerCount?: number | undefined;

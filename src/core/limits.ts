@@ -24,6 +24,8 @@ export const MAX_BATCH_RESULTS_BYTES = 16 * 1024 * 1024;
 export const MAX_FRAME_BYTES = 8 * 1024 * 1024;
 
 export const MAX_SCRIBES = 15;
+/** The most addresses of one DNS name that count as peers. Those that are no voters are spares. */
+export const MAX_PEERS = 64;
 
 /** Maximum length of a scribe or worker id. Allowed characters: letters, digits, `.`, `_` and `-`. */
 export const MAX_ID_LENGTH = 64;

@@ -20,7 +20,6 @@ import type { Logger } from '../base/log.ts';
 import { PeriodicTask } from '../base/periodic-task.ts';
 import { randomHex } from '../base/random.ts';
 import { retry } from '../base/shortage.ts';
-import { membersOf } from '../core/quorum.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
 import { serversAt } from '../net/name-lookup.ts';
 import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
@@ -30,20 +29,19 @@ import type { ScribeNode } from '../node/scribe/node.ts';
 import { NO_LEADER_HEARD } from '../node/scribe/readiness.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
 import { signUnderNewSecret } from '../ops/bootstrap/changed-secret.ts';
-import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
+import { findCluster, OutsiderCalls, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { IssuedCertificates } from '../ops/bootstrap/issued-certificates.ts';
 import { Joining } from '../ops/bootstrap/joining.ts';
-import { reportLostDisks } from '../ops/bootstrap/lost-disks.ts';
+import { isLed, survey, whyLost } from '../ops/bootstrap/lost-disks.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
-import { checkNoCopyRuns, checkOwnership } from '../ops/bootstrap/ownership.ts';
+import { checkOwnership, whyTwinWins } from '../ops/bootstrap/ownership.ts';
 import { localAmong, PeerName } from '../ops/bootstrap/peer-name.ts';
 import { NO_CLUSTER } from '../ops/bootstrap/peer-query.ts';
 import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
 import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peerAt, peersAt } from '../ops/bootstrap/peers.ts';
-import { ReplacedHosts } from '../ops/bootstrap/replaced-hosts.ts';
-import { form, type LocalVolume, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
+import { type Formatted, form, type LocalVolume, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 import type { ServedMachines } from './machines/served-machines.ts';
 
@@ -51,9 +49,9 @@ import type { ServedMachines } from './machines/served-machines.ts';
 const WORKER_PORT = 7120;
 /** How often the running servers compare the list of peers with the actual members of the cluster. */
 const CHECK_MILLIS = 5000;
-/** How often a node asks the other servers for their lists of peers, while its own list lacks a voter. */
-const LISTS_MILLIS = 500;
-/** How often the DNS name of the peers is resolved, and how often a scribe without a leader looks for lost disks. */
+/** How often a voter calls the listed peers that are no members. */
+const CALL_MILLIS = 500;
+/** How often the DNS name of the peers is resolved, and how often a scribe without a leader asks the other hosts why. */
 const LOOK_MILLIS = 2000;
 /** The id of a scribe that was given neither an address nor peers. Such a scribe listens on a free loopback port. */
 const FIRST = 'first';
@@ -72,6 +70,7 @@ interface Place {
 interface ScribePlace extends Place {
   readonly identity?: Partial<JournalIdentity>;
   readonly contacts?: () => readonly string[];
+  readonly peerCount?: number | undefined;
   readonly hasWorker?: boolean;
   readonly hasWorkerOf?: (label: string) => boolean;
   readonly awaitedShards?: () => readonly string[];
@@ -111,7 +110,7 @@ export interface Plan {
   readonly address: string | undefined;
   readonly listen: string | undefined;
   readonly peers: readonly string[];
-  /** If set, `peers` is one DNS name, which should have this many addresses. */
+  /** If set, `peers` is one DNS name, and this is the declared number of voters. */
   readonly peerCount?: number | undefined;
   /** The cluster's secret, or null if there is none. `Servers.stop` calls its `close` method. */
   readonly secret: Secret | null;
@@ -236,8 +235,9 @@ export class Servers {
   #hasStarted = false;
   #hasFailed = false;
   #port: SharedPort | null = null;
-  #joining: Promise<void> | null = null;
-  #replacedHosts: ReplacedHosts | null = null;
+  /** Null for a scribe that waits for a command. `#keeping` runs it, and its successor if the scribe is restarted. */
+  #joining: Joining | null = null;
+  #keeping: Promise<void> | null = null;
   readonly #watches: PeriodicTask[] = [];
   /** The periodic jobs that end with the present scribe. */
   readonly #scribeWatches: PeriodicTask[] = [];
@@ -283,7 +283,7 @@ export class Servers {
 
   /**
    * Returns why the node is not ready, or null if it is ready. A rollout may wait for this: a node is not ready
-   * while its scribe is no voter, or while its lost disk or a replaced host still counts.
+   * while its lost disk or a replaced host still counts, and a spare is not while the cluster could not lose a host.
    */
   whyNotReady(): string | null {
     return this.#whyServersNotReady() ?? this.machines?.whyNotReady() ?? null;
@@ -302,15 +302,15 @@ export class Servers {
   #whyServersNotReady(): string | null {
     if (this.#stopping !== null) return 'the node was stopped';
     const status = this.scribe?.status();
-    const joining = status?.state === 'ok' && status.leader !== null ? null : this.#joiner.why;
     // Lost disks are the cause behind whatever else the servers wait for.
     const lost = status?.notReady ? status.alarms?.find(({ code }) => code === LOST_QUORUM.code) : undefined;
     if (lost !== undefined) return lost.message;
     if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
     if (this.hasScribe && status === undefined) return this.#peering.waiter.why ?? 'its scribe is starting again';
-    const ofScribe = joining ?? status?.notReady ?? null;
+    const ofScribe = status === undefined ? null : this.#joining ? this.#joining.whyNotReady(status) : status.notReady;
     const ofWorker = this.worker && (this.worker.whyNotReady() ?? this.whyCallsWait(this.worker));
-    if (ofWorker === null) return ofScribe ?? this.#replacedHosts?.whyNotReady(this.worker) ?? null;
+    if (ofWorker === null)
+      return ofScribe ?? (status && this.#joining?.whyRolloutWaits(status, this.worker?.summary.clusterView)) ?? null;
     return ofScribe === null || ofScribe === NO_LEADER_HEARD ? ofWorker : `${ofScribe}; the worker says: ${ofWorker}`;
   }
 
@@ -342,7 +342,7 @@ export class Servers {
     if (this.#hasFailed) this.scribe?.omitGoodbye();
     this.#controller.abort(new ScriptoriumError('CLOSED', 'the node was stopped'));
     await this.started.catch(() => {});
-    await this.#joining;
+    await this.#keeping;
     for (const watch of [...this.#watches, ...this.#scribeWatches]) watch.stop();
     const errors: unknown[] = [];
     // The workers of all shards stop side by side, because each may take long for its last snapshot.
@@ -363,20 +363,8 @@ export class Servers {
     ];
   }
 
-  /** The addresses that, according to this node, should be the members. */
-  get #listed(): readonly string[] {
-    const { name, ownAddress } = this.#peering;
-    if (name === null) return this.#plan.scribe?.isSpare === true ? this.#plan.peers : this.#scribes;
-    const { configuration = { scribes: [] } } = this.scribe?.summary ?? this.worker?.summary ?? {};
-    const members = membersOf(configuration).map(({ address }) => address);
-    return [...new Set([...(ownAddress === undefined ? [] : [ownAddress]), ...name.listed(members)])];
-  }
-
-  /** Gives the servers the list of peers for their statuses. A node with neither peers nor an address has no list. */
-  get #listing(): Pick<Place, 'listedPeers'> {
-    const { address, peers } = this.#plan;
-    return address === undefined && peers.length === 0 ? {} : { listedPeers: () => this.#listed };
-  }
+  /** Returns the addresses that the options name as peers now. A scribe that waits for a command declares nothing. */
+  readonly #listedPeers = (): readonly string[] => (this.#plan.scribe?.isSpare === true ? [] : this.#peering.listed);
 
   /** Resolves the DNS name of the peers now and from then on. Returns this node's scribe, once the name includes it. */
   async #follow(name: PeerName, given: Peer | undefined): Promise<Peer | undefined> {
@@ -445,7 +433,7 @@ export class Servers {
     const own = given ?? { scribeId: FIRST, address: addressOf(listen.host, listen.port) };
     this.address = own.address;
     await this.#runScribe(role, { ...role, own, listen }, given !== undefined);
-    if (role.isSpare !== true) this.#joining = this.#keepMembership(role, { ...role, own, listen }).catch(this.#fail);
+    if (role.isSpare !== true) this.#keeping = this.#keepMembership(role, { ...role, own, listen }).catch(this.#fail);
   }
 
   /** Starts the scribe on its directory. If the directory is blank, first forms a cluster or prepares to join one. */
@@ -480,7 +468,8 @@ export class Servers {
     this.#proceed();
     const scribe = await role.start({
       ...listen,
-      ...this.#listing,
+      listedPeers: this.#listedPeers,
+      peerCount: this.#plan.peerCount,
       ...(this.#plan.worker !== null && { hasWorker: true }),
       hasWorkerOf: (label) => this.machines?.states.some((state) => state.label === label) === true,
       awaitedShards: () => this.machines?.awaitedShards ?? [],
@@ -492,28 +481,28 @@ export class Servers {
     this.security = tls;
     this.scribe = scribe;
     void scribe.failed.then(this.#fail);
-    checkNoCopyRuns(peering, localVolume, formatted).catch(this.#fail);
-    const compare = async () => reportUnlisted(peering, scribe);
-    const failure = "the scribe cannot compare its list of peers with the cluster's members";
-    this.#scribeWatches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));
-    const replacedHosts = new ReplacedHosts({
-      peerCount: this.#plan.peerCount,
-      peering,
-      scribe,
-      own: { ...own, storageUuid },
-      listed: () => this.#listing.listedPeers?.(),
-    });
-    this.#replacedHosts = replacedHosts;
-    const cannotAsk = 'the scribe cannot ask the other servers for their lists of peers';
-    this.#scribeWatches.push(periodicJob(scribe.metrics.alarms, cannotAsk, LISTS_MILLIS, () => replacedHosts.poll()));
-    const look = () => reportLostDisks(peering, scribe);
-    this.#scribeWatches.push(
-      periodicJob(scribe.metrics.alarms, 'the scribe cannot look for lost disks', LOOK_MILLIS, look),
+    const calls = new OutsiderCalls(peering, scribe, { ...own, storageUuid });
+    const watch = (what: string, millis: number, job: () => Promise<void>) =>
+      this.#scribeWatches.push(periodicJob(scribe.metrics.alarms, `the scribe cannot ${what}`, millis, job));
+    watch("compare its list of peers with the cluster's members", CHECK_MILLIS, async () =>
+      reportUnlisted(peering, scribe),
     );
+    watch('call the peers that are no members', CALL_MILLIS, () => calls.poll());
+    watch('look for lost disks and copies', LOOK_MILLIS, () => this.#lookAround(scribe, localVolume, formatted));
+  }
+
+  /** If the scribe has no leader, asks the other hosts whether its disk runs twice, or too many disks are lost. */
+  async #lookAround(scribe: ScribeNode, localVolume: LocalVolume, formatted: Formatted): Promise<void> {
+    const status = scribe.status();
+    const hasLeader = isLed(status) || this.#joining?.isWaitingAtLeader === true;
+    const found = hasLeader ? null : await survey(this.#peering, scribe.clusterId, status);
+    const error = found && whyTwinWins(this.#peering, localVolume, formatted, found.met);
+    if (error !== null) this.#fail(error);
+    scribe.metrics.alarms.update(LOST_QUORUM, found && whyLost(found));
   }
 
   /**
-   * Makes the scribe a voter if it is not one, until the node stops. If the scribe was removed and may join again, it
+   * Looks after the scribe's membership until the node stops. If the scribe was removed and may join again, it
    * is restarted on an emptied directory, while the worker keeps running.
    */
   async #keepMembership(role: ScribeRole, localVolume: LocalVolume): Promise<void> {
@@ -527,7 +516,8 @@ export class Servers {
         return { clusterId, security, scribes: this.#scribes, workers: [] };
       };
       const { directory } = role;
-      await new Joining({ scribe, directory, contacts, waiter: this.#joiner, log: this.#plan.log }).run();
+      this.#joining = new Joining({ scribe, directory, contacts, waiter: this.#joiner, log: this.#plan.log });
+      await this.#joining.run();
       await this.started;
       signal.throwIfAborted();
       for (const watch of this.#scribeWatches.splice(0)) watch.stop();
@@ -568,7 +558,7 @@ export class Servers {
     if (machines !== undefined) this.#port ??= await openSharedPort(listen, 'worker');
     const worker = await start({
       ...listen,
-      ...this.#listing,
+      listedPeers: this.#listedPeers,
       share: this.#port?.worker,
       advertise: this.address,
       tls,
@@ -581,11 +571,11 @@ export class Servers {
     void worker.failed.then(this.#fail);
     const place = { ...listen, advertise: this.address, workerId: id, clusterId, scribes };
     machines?.start({ worker, port: this.#port!, place });
-    if (!peering.hasOthers) return;
     if (peering.name !== null) this.#tellScribeAddresses(); // DNS may be newer
+    if (this.hasScribe) return; // a node with a disk never ends because of what its peers say
     const failure = 'the worker cannot ask its peers which cluster they belong to';
     const watch = periodicJob(worker.alarms, failure, CHECK_MILLIS, async () => {
-      const error = await whyLeftBehind(peering, worker, this.#listed.length);
+      const error = await whyLeftBehind(peering, worker);
       if (error !== null) this.#fail(error);
     });
     this.#watches.push(watch);

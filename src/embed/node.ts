@@ -185,7 +185,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType, Machines = objec
   /**
    * Removes the member at `address` (see `members`), and resolves when the cluster no longer needs that member's disk.
    * The removal of a running voter is refused if other voters are down, and the cluster could then bear no further loss.
-   * A removed node joins again if it is restarted while it is among the peers.
+   * A removed node joins again, as a voter or a spare, if it is restarted while most voters list it.
    * @example await node.removeMember('10.0.0.3:7101');
    * @throws CHANGE_REFUSED if the removal is unsafe, or another change is under way; BAD_OPTION if no member is at the
    * address; NO_LEADER, UNREACHABLE, DEADLINE_EXCEEDED, CLOSED. After the outcome `unknown`, look at `members`.

@@ -16,7 +16,8 @@ type RequestContext = WorkerContext<Servers>;
 export interface NodeStatus {
   /**
    * Why the node is not ready; null if it is. Use it to answer a readiness probe. A node is not ready if it cannot serve,
-   * or while its lost disk or a replaced host still counts as a voter.
+   * or while its lost disk or a replaced host still counts as a voter. A spare is not ready while the cluster could not
+   * lose a voter.
    */
   readonly notReady: string | null;
   /** The scribe's status, as in `scriptorium status --json`; null until it runs, or if the node has no scribe. */

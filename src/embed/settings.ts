@@ -39,10 +39,10 @@ export interface NodeSettings
    */
   readonly peers?: readonly string[] | undefined;
   /**
-   * The expected number of nodes with a scribe, from 1 to 15, if `peers` is one DNS name that has an address for each
-   * of them. The name is resolved every 2 s. The cluster first forms only when the name has exactly this many
-   * addresses. An answer with fewer addresses never removes a member. `address`, if given, must be an IP address; by
-   * default it is the address of the name that belongs to this host.
+   * The number of voters, from 1 to 15, if `peers` is one DNS name that has an address for each node. The name is
+   * resolved every 2 s. The cluster first forms only when the name has exactly this many addresses. Further nodes serve
+   * calls as spares, and get a vote only in place of a voter that has gone. `address`, if given, must be an IP address;
+   * by default it is the address of the name that belongs to this host.
    * @defaultValue none: each entry of `peers` is one node
    * @example await startNode({ directory: 'data', machine, tls: 'tls', peers: ['shop.svc:7101'], peerCount: 3 });
    */

@@ -181,7 +181,7 @@ test('scribes with certificates from `certificate` form a cluster, and a spare w
   assert.deepEqual([zone, leaderZone], ['zone-a', 'zone-a']);
   assert.deepEqual(await untilMembers(named, 3), ids);
   await c!.killHard();
-  await shows(/spare d replaces scribe c/);
+  await shows(/scribe d at \S+ replaces scribe c/);
   assert.deepEqual(await untilMembers(named, 3), ['a', 'b', 'd']);
 });
 

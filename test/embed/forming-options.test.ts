@@ -130,7 +130,8 @@ test('three scribes without certificates, under a worker that has no list of pee
   for (const scribe of scribes) await untilSays(scribe, /^ready$/);
 
   async function shrinkTo(size: number): Promise<void> {
-    for (let at = 0; at < size; at++) {
+    // Two scribes are a majority of three, and also of two.
+    for (const at of [1, 0]) {
       await kill(scribes[at]!);
       scribes[at] = await start(at, { peers: peers.slice(0, size) });
     }

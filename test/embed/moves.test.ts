@@ -104,6 +104,7 @@ test('three nodes whose disks change places', async (context) => {
     const listed = [...peers, spare];
     await restart([spare, peers[1]!, peers[2]!], listed);
     nodes.push(await start({ ...of(0), directory: temporaryDirectory(), peers: listed }));
+    await until('a fourth voter', () => nodes[3]!.scribe?.status().state === 'ok' || undefined, LIMIT_MILLIS);
     await allReady(nodes);
     await untilRecorded(nodes);
     assert.equal(new Set(nodes.map(({ scribe }) => scribe!.status().scribeId)).size, 4);
@@ -125,15 +126,16 @@ test('three nodes that have lost their disks one after the other', async (contex
   await lose(0, ['scribe']);
   await lose(1, ['scribe']);
 
-  await context.test('name the lost disks on every node once a quorum is lost', async () => {
+  await context.test('name the lost disks on every node once a quorum is lost, and in `check`', async () => {
     for (const node of nodes) await untilSays(node, /^the disks of \S+, \S+ are lost/);
-  });
-  await lose(2, ['scribe', 'worker']);
-
-  await context.test('say that all disks are lost, also in `check`', async () => {
-    for (const node of nodes) await untilSays(node, /^the disks of all members are lost/);
     const { code, stdout, stderr } = await untilPrints('check', peers, /"lost-quorum"/);
     assert.equal(code, 5, stderr);
     assert.doesNotMatch(stdout, /start a worker/);
+  });
+  await lose(2, ['scribe', 'worker']);
+
+  await context.test('form no new cluster once all disks are lost, but wait for a voter', async () => {
+    for (const node of nodes.slice(0, 2)) await untilSays(node, /^the scribe has no vote/);
+    assert.equal(new Set(nodes.map(({ scribe }) => scribe!.clusterId)).size, 1);
   });
 });

@@ -69,7 +69,7 @@ test('nodes that are given one DNS name and a count', async (context) => {
     await kill(nodes[2]!);
     nodes[2] = await startAt(3, 2);
     await untilSays(nodes[2], /^ready$/);
-    await untilLists(nodes[2], 1, 2, 3);
+    assert.equal(nodes[2].scribe!.status().peers, undefined);
     await untilLists(b, 1, 2, 3, 9);
   });
 
@@ -82,7 +82,7 @@ test('nodes that are given one DNS name and a count', async (context) => {
     assert.equal(await read(nodes[2].worker!), 'a');
   });
 
-  await context.test('admit a further node during a rollout, and remove the host that it replaces', async () => {
+  await context.test('keep a further node as a spare, until the host that it replaces has left the name', async () => {
     const untilVoters = (...wanted: number[]) => {
       const voters = () => b.scribe!.summary.settledVoters.map(({ address }) => address).sort();
       return until(`the voters ${wanted}`, () => `${voters()}` === `${wanted.map(at)}` || undefined, LIMIT_MILLIS);
@@ -91,7 +91,7 @@ test('nodes that are given one DNS name and a count', async (context) => {
     await untilLists(b, 1, 2, 4, 5);
     // Without a worker, the node has no links that would show it that the other voters are alive.
     await untilSays(await startAt(5, 3, { roles: ['scribe'] }), /^ready$/);
-    await untilVoters(1, 2, 4, 5);
+    await untilVoters(1, 2, 4);
     await kill(a);
     hosts = [2, 4, 5];
     await untilVoters(2, 4, 5);

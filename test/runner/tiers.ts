@@ -169,6 +169,7 @@ const LONG: Readonly<Record<string, number>> = {
   'e2e/hosts/hosts': 45,
   'e2e/hosts/rollout': 50,
   'e2e/pods/pods': 200,
+  'embed/node/blue-green': 25,
   'examples/shop': 80,
   'manual/deploy-guide': 65,
   'tools/machine/commands': 100,

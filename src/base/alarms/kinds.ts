@@ -158,7 +158,7 @@ export const UNLISTED_MEMBER: AlarmKind = {
   code: 'unlisted-member',
   severity: 'warning',
   costs: 'if the disks of the listed peers are lost, a second cluster may be formed',
-  remedy: 'give all nodes the same peers; the leader removes a voter once no other node lists it',
+  remedy: 'give all nodes the same peers; a voter loses its place once most voters no longer list it',
 };
 
 export const NOT_A_MEMBER: AlarmKind = {

@@ -26,7 +26,7 @@ export const peerOptions = {
 
 /** Only servers take this option. A command asks every address of a name, however many there are. */
 export const peerCount = integer({
-  description: 'Expected number of scribes, if --peers is one DNS name that has an address for each.',
+  description: 'Number of voters, if --peers is one DNS name that has an address for each scribe.',
   minimum: 1,
   maximum: MAX_SCRIBES,
 });

@@ -1,31 +1,30 @@
 /**
- * Makes the members of a cluster follow the nodes' lists of peers (R34). Hosts come and go, and an operator changes the
- * lists one node at a time. If nodes only joined and never left, dead voters would pile up until no quorum is left. So
- * the leader compares the lists with the configuration, and takes one step at a time. In the order of urgency:
- * 1. It cancels a change whose new scribe does not finish joining, or holds up the replacement of a silent voter.
- * 2. It replaces a silent voter with a *newcomer*, which is a scribe that has asked to join.
- * 3. It removes a silent voter that no other node lists, if the voter was taken off a list or only raises the quorum.
- * 4. It admits any other newcomer.
- * 5. It removes a healthy voter that the other nodes have taken off their lists.
- * 6. It replaces a scribe that has been dead for a long time with a spare.
+ * Makes the voters of a cluster follow what the operator has declared (R34, declaration.ts). The number of voters is
+ * the size of the configuration in the log. The leader changes that number only if the declared number differs from it.
+ * Every other step puts a *newcomer*, a scribe that has never voted, in the place of a voter that has gone.
  *
- * Each step is an ordinary membership change, so it never loses data (P27). But a badly timed step is still a risk.
- * The rules here prevent these things:
- * - removing a scribe that is only cut off from the leader, or that only a stale list omits;
- * - removing a scribe whose data may be needed to repair another scribe;
- * - removing a working scribe on which a lagging shard relies (R36);
- * - leaving fewer voters than the lists name;
- * - spreading the scribes less evenly over the zones.
+ * The leader takes one step at a time. In the order of urgency:
+ * 1. It cancels a change whose new scribe does not finish joining, or holds up the replacement of a silent voter.
+ * 2. It replaces the lost disk of a voter with the blank disk at that voter's address.
+ * 3. It replaces or removes a silent voter that is no longer listed.
+ * 4. It adds a listed newcomer, if there are fewer voters than declared.
+ * 5. It replaces or removes a running voter that is no longer listed.
+ * 6. It replaces a voter that has been dead for a long time with a spare.
+ *
+ * Each step is an ordinary membership change, so it never loses data (P27). A newcomer copies the log before the voter
+ * that it replaces loses its vote.
  *
  * This file is pure. src/node/worker/placement/reconciler-driver.ts collects the observations and requests the changes.
  */
 import { assert } from '../assert.ts';
 import { isStable, type MembershipChange, planChange } from '../membership.ts';
-import { isCommitQuorum, isMember, isNonVoter } from '../quorum.ts';
+import { isCommitQuorum, isMember, isNonVoter, isVoter } from '../quorum.ts';
 import { describeLag, whyShardsKeep } from '../shard-lag.ts';
 import type { Configuration, ScribeMember, StorageUuid } from '../types.ts';
 import { whyWorse } from '../zones.ts';
-import { type AnsweringScribe, answerOf, type Observation, PeerLists } from './observation.ts';
+import { Declaration } from './declaration.ts';
+import { type AnsweringScribe, answerOf, type Observation } from './observation.ts';
+import { whySpareWaits, whyVoterWaits } from './rollout-gate.ts';
 
 /**
  * Upper limit of the "calm time". A spare replaces a dead scribe only after the other scribes and the spare have been
@@ -34,16 +33,11 @@ import { type AnsweringScribe, answerOf, type Observation, PeerLists } from './o
 const MAX_CALM_MILLIS = 60_000;
 /** A longer gap between two observations means that the leader itself was paused. All waiting times then restart. */
 const MAX_GAP_MILLIS = 5000;
-/** How long a voter that was taken off the lists must stay unlisted before it loses its place. */
+/** How long a voter must stay unlisted before it loses its place. A single wrong answer from DNS then moves no data. */
 const UNLISTED_MILLIS = 3000;
 /**
- * How long an unlisted voter must be silent if no node is known to have taken it off its list. Such a voter may have
- * joined before the other nodes got their new lists, and may only be restarting.
- */
-const SILENT_MILLIS = 30_000;
-/**
  * The time limits for a joining scribe that is silent, and for one that answers but copies nothing. The limits are
- * shorter while another newcomer waits. The limit for copying doubles each time that a scribe has exceeded it, so that
+ * shorter while another step waits. The limit for copying doubles each time that a scribe has exceeded it, so that
  * even one very large blob is copied in the end.
  */
 const JOINING_MILLIS = {
@@ -52,6 +46,7 @@ const JOINING_MILLIS = {
 };
 /** How long a scribe that has stalled must wait before it is admitted again. Other changes can run meanwhile. */
 const RETRY_MILLIS = 30_000;
+const MAX_SETBACKS = 64;
 
 /**
  * What the leader should do now. `undo` cancels the addition of a scribe that is still joining. `why` and `what` are
@@ -68,9 +63,11 @@ type Step = {
 /** What the leader tells a scribe that asks about its membership. */
 export interface JoinVerdict {
   readonly isMember: boolean;
-  /** What a newcomer waits for, as a text for the operator. */
+  /** Whether the scribe's node may report that it is ready (rollout-gate.ts). Absent if the leader runs version 0.3.0. */
+  readonly isReady?: boolean;
+  /** What the scribe or its node waits for, as a text for the operator. */
   readonly why: string;
-  /** Whether another node lists the scribe; null if that is not known. */
+  /** Whether the voters list the scribe; null if no majority of them says either. */
   readonly isListed: boolean | null;
   /**
    * True if the scribe is not in the committed configuration, a quorum of the voters has all data intact, and every
@@ -112,40 +109,40 @@ interface Setback {
   readonly stalls: number;
 }
 
-/** One observation, with its time and its lists. */
+/** One observation, with its time and its declaration. */
 interface Moment extends Observation {
   readonly now: number;
-  readonly lists: PeerLists;
+  readonly declared: Declaration;
 }
 
-/** The next step for a newcomer. The step is a repair if the newcomer takes the place of a silent voter. */
-interface Admission {
-  readonly newcomer: ScribeMember;
+/** A step that the declaration asks for, or the reason why that step cannot be taken yet. */
+interface Task {
   readonly decision: Wait | Step;
-  readonly repairs?: ScribeMember;
+  /** The scribe that the step gives a vote. */
+  readonly newcomer?: ScribeMember;
+  /** The voter that loses its place. */
+  readonly leaving?: ScribeMember | undefined;
 }
 
-const MAX_SETBACKS = 64;
+const NO_SUCCESSOR = 'no listed node has come to take its place; start that node, or correct the peers';
+const DISAGREEMENT = 'the voters do not agree on their number; give all nodes the same peers';
+
 const wait = (why: string): Wait => ({ kind: 'wait', why });
 const names = (scribes: readonly ScribeMember[]): string => scribes.map(({ scribeId }) => scribeId).join(', ');
+const describe = ({ scribeId, address }: ScribeMember): string => `scribe ${scribeId} at ${address}`;
 const isStep = (decision: Decision): decision is Step => 'change' in decision;
-const UNREPORTED = 'a worker has not reported which scribes it lists and reaches';
 
 export class Reconciler {
   readonly #afterMillis: number;
   readonly #calmMillis: number;
   readonly #silent = new Streaks();
+  /** Voters that are healthy, and spares that answer. */
   readonly #healthy = new Streaks();
   readonly #unlisted = new Streaks();
-  /** Spares that answer and could join. */
-  readonly #ready = new Streaks();
-  /** Spares that have begun to join and no longer answer. */
-  readonly #stalled = new Streaks();
   #joiner: Joiner | null = null;
   readonly #setbacks = new Map<StorageUuid, Setback>();
   #last: Moment | null = null;
-  /** What each newcomer of the last observation waits for. */
-  #reasons = new Map<StorageUuid, string>();
+  #tasks: readonly Task[] = [];
 
   /** `afterMillis` is how long a scribe must be dead before a spare replaces it. */
   constructor(afterMillis: number) {
@@ -158,68 +155,83 @@ export class Reconciler {
    * while the decision is to wait. If the decision has a `change`, request that change before it becomes outdated.
    */
   observe(observation: Observation, now: number): Decision {
-    const seen = { ...observation, now, lists: new PeerLists(observation) };
+    const seen = { ...observation, now, declared: new Declaration(observation) };
     this.#note(seen);
-    const admissions = this.#admissions(seen);
-    const decision = isStable(seen.configuration) ? this.#nextStep(seen, admissions) : this.#watch(seen, admissions);
-    const meanwhile = decision.kind === 'wait' ? decision.why : 'the leader is changing the members';
-    this.#reasons = new Map(
-      admissions.map(({ newcomer, decision: own }) => [newcomer.storageUuid, isStep(own) ? meanwhile : own.why]),
-    );
-    return decision;
+    // The tasks are planned as if no change were open, so that they can show what an open change holds up.
+    const { scribes, quorums } = seen.configuration;
+    this.#tasks = this.#tasksIn({ ...seen, configuration: { scribes, ...(quorums && { quorums }) } });
+    if (!isStable(seen.configuration)) return this.#watch(seen);
+    const decisions = this.#tasks.map(({ decision }) => decision);
+    const step = decisions.find(isStep);
+    if (step === undefined) return decisions[0] ?? { kind: 'none' };
+    return seen.isCommitted ? step : wait('the last change of the members is not committed yet');
   }
 
   /** Says whether a scribe is a member, and what it waits for. Call this only after `observe`. */
   verdictOn(scribe: ScribeMember): JoinVerdict {
-    assert(this.#last !== null, 'a verdict follows from an observation');
-    const { configuration, isCommitted, healthy, lists, laggingShards = [] } = this.#last;
+    const seen = this.#last;
+    assert(seen !== null, 'a verdict follows from an observation');
+    const { configuration, isCommitted, healthy, declared, laggingShards = [] } = seen;
     const shardLag = describeLag(laggingShards);
     const isIn = isMember(configuration, scribe.storageUuid);
-    const otherwise = isIn ? 'it is copying the log' : 'the leader has not considered it yet';
+    const why = this.#whyWaits(seen, scribe);
     return {
       isMember: isIn,
-      why: this.#reasons.get(scribe.storageUuid) ?? otherwise,
-      isListed: lists.isKnownToBeListed(scribe),
+      isReady: why === null,
+      why: why ?? '',
+      isListed: declared.lists(scribe) || (declared.omits(scribe) ? false : null),
       isDispensable:
         !isIn && isCommitted && shardLag === null && isCommitQuorum(configuration, (uuid) => healthy.has(uuid)),
       ...(shardLag !== null && { shardLag }),
     };
   }
 
+  /** True if the leader would remove this scribe again if a command added it. Call this only after `observe`. */
+  wouldRemove(scribe: ScribeMember): boolean {
+    const seen = this.#last;
+    assert(seen !== null, 'a prediction follows from an observation');
+    const isFull = seen.declared.count !== null && seen.declared.count <= seen.configuration.scribes.length;
+    return isFull && isUnlisted(seen, scribe) && !isMember(seen.configuration, scribe.storageUuid);
+  }
+
+  #whyWaits(seen: Moment, scribe: ScribeMember): string | null {
+    const { storageUuid, address } = scribe;
+    if (isNonVoter(seen.configuration, storageUuid)) return 'it is copying the log';
+    const own = answerOf(seen, scribe);
+    if (own === undefined)
+      return seen.scribes.some((other) => other.address === address)
+        ? `another scribe answers at ${address}; give each node an address of its own`
+        : `the leader cannot reach this node at ${address}; check that address`;
+    if (isVoter(seen.configuration, storageUuid)) return whyVoterWaits(own, seen, seen.declared);
+    const decisions = this.#tasks.flatMap((task) => (task.newcomer?.storageUuid === storageUuid ? task.decision : []));
+    const decision = decisions.find(isStep) ?? decisions[0];
+    if (decision === undefined) return whySpareWaits(own, seen, seen.declared);
+    return isStep(decision) ? 'the leader is about to give this node a vote' : decision.why;
+  }
+
   #note(seen: Moment): void {
     const { configuration, now } = seen;
     if (seen.term !== this.#last?.term || now - this.#last.now > MAX_GAP_MILLIS) {
-      for (const streaks of [this.#silent, this.#healthy, this.#unlisted, this.#ready, this.#stalled])
-        streaks.note([], now);
+      for (const streaks of [this.#silent, this.#healthy, this.#unlisted]) streaks.note([], now);
       this.#joiner = null;
     }
     this.#last = seen;
     const joiner = joinerOf(configuration);
     const members = joiner === undefined ? configuration.scribes : [...configuration.scribes, joiner];
+    const silent = members.filter((scribe) => isSilent(seen, scribe));
+    const unlisted = configuration.scribes.filter((voter) => isUnlisted(seen, voter));
+    const healthy = configuration.scribes.filter(({ storageUuid }) => seen.healthy.has(storageUuid));
+    this.#silent.note(silent, now);
+    this.#unlisted.note(unlisted, now);
     // No scribe counts as healthy during a membership change. So after each change, the scribes must be healthy for the
     // whole calm time again before a spare replaces the next scribe.
-    const healthy = isStable(configuration) ? configuration.scribes : [];
-    const isFailedSpare = (scribe: ScribeMember): boolean =>
-      scribe === joiner && !seen.spares.some(({ storageUuid }) => storageUuid === scribe.storageUuid);
-    this.#silent.note(
-      members.filter((scribe) => isSilent(seen, scribe)),
-      now,
-    );
-    this.#healthy.note(
-      healthy.filter(({ storageUuid }) => seen.healthy.has(storageUuid)),
-      now,
-    );
-    this.#unlisted.note(
-      configuration.scribes.filter((scribe) => seen.lists.isUnlisted(scribe)),
-      now,
-    );
-    this.#ready.note(seen.spares, now);
-    this.#stalled.note(members.filter(isFailedSpare), now);
+    this.#healthy.note(isStable(configuration) ? [...healthy, ...sparesIn(seen)] : [], now);
     this.#noteJoiner(seen, joiner);
   }
 
   /** Tracks the progress of the joining scribe, and remembers a scribe whose addition has been cancelled. */
-  #noteJoiner({ configuration, scribes, now }: Moment, joiner: ScribeMember | undefined): void {
+  #noteJoiner(seen: Moment, joiner: ScribeMember | undefined): void {
+    const { configuration, now } = seen;
     const before = this.#joiner;
     if (before !== null && !isMember(configuration, before.storageUuid)) {
       const stalls = this.#stallsOf(before) + (before.undoneAs === 'stalled' ? 1 : 0);
@@ -232,7 +244,7 @@ export class Reconciler {
       return;
     }
     const { storageUuid } = joiner;
-    const progress = scribes.find((scribe) => scribe.storageUuid === storageUuid)?.progress;
+    const progress = answerOf(seen, joiner)?.progress;
     if (before?.storageUuid !== storageUuid) this.#joiner = { storageUuid, progress, progressAt: now, undoneAs: null };
     else if (progress !== undefined && progress !== before.progress)
       Object.assign(before, { progress, progressAt: now });
@@ -242,135 +254,157 @@ export class Reconciler {
     return this.#setbacks.get(storageUuid)?.stalls ?? 0;
   }
 
-  // While a change is open.
-
   /** Waits for the open change, or cancels the change. */
-  #watch(seen: Moment, admissions: readonly Admission[]): Decision {
+  #watch(seen: Moment): Decision {
     const { configuration, now } = seen;
     const joiner = joinerOf(configuration);
     const tracked = this.#joiner;
     if (joiner === undefined || tracked === null) return wait('a change of the members is under way');
-    const undo = (what: string, as: Joiner['undoneAs'] = 'other'): Step => {
+    const undo = (why: string, as: Joiner['undoneAs'] = 'other'): Step => {
       tracked.undoneAs = as;
+      const what = `the addition of ${describe(joiner)} is cancelled, ${why}`;
       return { kind: 'undo', change: { kind: 'remove', scribeId: joiner.scribeId }, what };
     };
-    // A spare is recognized by its address, so a leader also knows a spare that an earlier leader has added.
-    if (seen.spareAddresses.includes(joiner.address)) {
-      const lost = this.#stalled.hasLasted(joiner, this.#calmMillis, now);
-      if (lost) return undo(`spare ${joiner.scribeId} failed before it became a voter, so it is being removed again`);
-      return { ...wait(`spare ${joiner.scribeId} is copying the log`), isForSpare: true };
-    }
-    const who = `scribe ${joiner.scribeId} at ${joiner.address}`;
     const isJoinerSilent = isSilent(seen, joiner);
     const copying = wait(
-      isJoinerSilent ? `${who} is being added, but does not answer` : `${who} is still copying the log`,
+      `${describe(joiner)} ${isJoinerSilent ? 'is being added, but does not answer' : 'is still copying the log'}`,
     );
-    if (seen.lists.isEmpty) return copying;
-    const cancelled = `the addition of ${who} is cancelled`;
+    // A spare is recognized by its address, so a leader also knows a spare that an earlier leader has added.
+    const isSpare = seen.spareAddresses.includes(joiner.address);
+    if (seen.declared.isEmpty && !isSpare) return copying;
     if (isJoinerSilent && seen.scribes.some(({ address }) => address === joiner.address))
-      return undo(`${cancelled}, because another disk answers at its address`);
-    const waiting = admissions.filter(({ decision }) => isStep(decision));
+      return undo('because another disk answers at its address');
+    const waiting = this.#tasks.filter(({ decision }) => isStep(decision));
     const limits = waiting.length > 0 ? JOINING_MILLIS.awaited : JOINING_MILLIS.alone;
-    if (this.#silent.hasLasted(joiner, limits.silent, now)) return undo(`${cancelled}, because it does not answer`);
+    if (this.#silent.hasLasted(joiner, limits.silent, now)) return undo('because it does not answer');
     if (now - tracked.progressAt >= limits.stalled * 2 ** this.#stallsOf(joiner))
-      return undo(`${cancelled}, because it has stopped copying`, 'stalled');
+      return undo('because it has stopped copying', 'stalled');
     const goal = configuration.target?.scribes ?? [];
     const isRepair = configuration.scribes.some((scribe) => isSilent(seen, scribe) && !holds(goal, scribe));
-    const urgent = waiting.find(({ repairs }) => repairs !== undefined)?.repairs;
-    if (urgent !== undefined && !isRepair) return undo(`${cancelled}, so that ${urgent.scribeId} is replaced first`);
-    return copying;
+    const urgent = waiting.find(({ newcomer, leaving }) => newcomer && leaving && isSilent(seen, leaving))?.leaving;
+    if (urgent !== undefined && !isRepair) return undo(`so that ${urgent.scribeId} is replaced first`);
+    return isSpare ? { ...copying, isForSpare: true } : copying;
   }
 
-  // While no change is open.
-
-  #nextStep(seen: Moment, admissions: readonly Admission[]): Decision {
-    assert(isStable(seen.configuration), 'a step begins only while no other change is in progress');
+  /** Returns all that the declaration asks for, the most urgent task first. */
+  #tasksIn(seen: Moment): readonly Task[] {
     const { scribes } = seen.configuration;
-    const decisions = [
-      ...admissions.filter(({ repairs }) => repairs !== undefined).map(({ decision }) => decision),
-      ...scribes.filter((scribe) => isSilent(seen, scribe)).flatMap((scribe) => this.#removal(seen, scribe) ?? []),
-      ...admissions.filter(({ repairs }) => repairs === undefined).map(({ decision }) => decision),
-      ...scribes.filter((scribe) => !isSilent(seen, scribe)).flatMap((scribe) => this.#removal(seen, scribe) ?? []),
+    const unlisted = scribes.filter((voter) => isUnlisted(seen, voter));
+    const dead = scribes.filter((voter) => isSilent(seen, voter));
+    return [
+      ...dead.filter((voter) => !unlisted.includes(voter)).flatMap((voter) => this.#newDiskFor(seen, voter)),
+      ...dead.filter((voter) => unlisted.includes(voter)).flatMap((voter) => this.#departure(seen, voter)),
+      ...this.#resizing(seen, unlisted),
+      ...unlisted.filter((voter) => !dead.includes(voter)).flatMap((voter) => this.#departure(seen, voter)),
+      ...dead.slice(0, 1).flatMap((voter) => this.#replacementBySpare(seen, voter)),
     ];
-    const dead = scribes.find((scribe) => isSilent(seen, scribe));
-    const bySpare =
-      dead === undefined || seen.spareAddresses.length === 0 ? null : this.#replacementBySpare(seen, dead);
-    const step = [...decisions, ...(bySpare === null ? [] : [bySpare])].find(isStep);
-    if (step !== undefined)
-      return seen.isCommitted ? step : wait('the last change of the members is not committed yet');
-    if (bySpare?.kind === 'wait') return { ...bySpare, isForSpare: true };
-    // A voter often stays only because a newcomer cannot take its place, so the newcomer's reason says the most.
-    return admissions[0]?.decision ?? decisions[0] ?? { kind: 'none' };
   }
 
-  /** Plans the admission of each newcomer, as if no change were open. */
-  #admissions(seen: Moment): readonly Admission[] {
-    const { scribes, quorums } = seen.configuration;
-    const settled = { ...seen, configuration: quorums === undefined ? { scribes } : { scribes, quorums } };
-    return seen.newcomers
-      .filter(({ storageUuid }) => !isMember(seen.configuration, storageUuid))
-      .map((newcomer) => ({ newcomer, ...this.#admission(settled, newcomer) }));
+  /** A blank disk at the address of a silent voter replaces the voter's lost disk, whatever the zones say. */
+  #newDiskFor(seen: Moment, voter: ScribeMember): readonly Task[] {
+    return seen.scribes
+      .filter(({ isNewcomer, peers, address }) => isNewcomer && peers !== null && address === voter.address)
+      .map((newcomer) => this.#admission(seen, newcomer, voter, () => null));
   }
 
-  #admission(seen: Moment, member: ScribeMember): Omit<Admission, 'newcomer'> {
-    const { configuration, lists } = seen;
-    const waits = (why: string) => ({ decision: wait(`scribe ${member.scribeId} cannot join yet: ${why}`) });
-    const answer = answerOf(seen, member);
-    if (answer === undefined) {
-      const other = seen.scribes.find(({ address }) => address === member.address);
-      return other === undefined
-        ? waits(`the leader cannot reach it at ${member.address}; check that address`)
-        : waits(`another scribe answers at ${member.address}; give each node an address of its own`);
-    }
-    const unfit = this.#whyUnfit(answer, seen.now);
-    if (unfit !== null) return waits(unfit);
-
-    const replacing = (voter: ScribeMember): Step => ({
-      kind: 'replace',
-      change: { kind: 'replace', scribeId: voter.scribeId, member },
-      what: `scribe ${member.scribeId} at ${member.address} replaces scribe ${voter.scribeId} at ${voter.address}`,
+  /** Adds a voter if there are fewer voters than declared. Says so if there are more, although all are listed. */
+  #resizing(seen: Moment, unlisted: readonly ScribeMember[]): readonly Task[] {
+    const { count } = seen.declared;
+    const size = seen.configuration.scribes.length;
+    const waits = (remedy: string): Task => ({
+      decision: wait(`the options of the nodes declare ${count} voters, but there are ${size}; ${remedy}`),
     });
-    // A new disk at the address of a silent voter replaces the voter's lost disk, whatever the lists and zones say.
-    const former = configuration.scribes.filter(({ address }) => address === member.address);
-    const lost = former.find((scribe) => isSilent(seen, scribe));
-    if (lost !== undefined) {
-      const refusal = whyRefused(configuration, replacing(lost).change);
-      return refusal === null ? { decision: replacing(lost), repairs: lost } : waits(refusal);
-    }
-    if (former.length > 0) return waits(`${names(former)} had its address, and the disk of that voter still answers`);
-    // A voter can move away just after the newcomer has taken its id. The id is chosen when a directory is formatted.
-    const namesake = configuration.scribes.find((it) => it.scribeId === member.scribeId && !lists.isUnlisted(it));
-    if (namesake !== undefined)
-      return waits(
-        `the voter at ${namesake.address} has the same id; restart the new node on an empty directory, and if it has ` +
-          'a certificate from an authority, with a certificate for another id',
-      );
-
-    const leaving = configuration.scribes.filter(
-      (scribe) => lists.isUnlisted(scribe) && this.#whyStays(seen, scribe) === null,
+    if (count === null || count === size) return [];
+    if (count < size)
+      return unlisted.length > 0
+        ? []
+        : [waits('take the hosts that are to leave out of the DNS name, or raise the count')];
+    const admissions = listedNewcomers(seen).map((newcomer) =>
+      this.#admission(seen, newcomer, undefined, (change) => whyRisky(seen, change, listedBy(seen, newcomer))),
     );
-    const silentFirst = leaving.toSorted((one, other) => Number(isSilent(seen, other)) - Number(isSilent(seen, one)));
-    const rejections = silentFirst.map((scribe) => whyNot(seen, replacing(scribe).change));
-    const replaced = silentFirst[rejections.indexOf(null)];
-    if (replaced !== undefined)
-      return { decision: replacing(replaced), ...(isSilent(seen, replaced) && { repairs: replaced }) };
+    return [...admissions, waits('start the listed nodes that are missing, or declare fewer')];
+  }
 
-    // If the newcomer was started in place of a silent voter, then adding the newcomer would leave a dead voter behind.
-    // Only lists that all name both of them show that the cluster is to grow.
-    const omitted = configuration.scribes.find((scribe) => isSilent(seen, scribe) && !lists.agreeOn(scribe, member));
-    if (omitted !== undefined) {
-      if (lists.names(answer.peers, omitted))
-        return waits(
-          `the voter at ${omitted.address} is silent, and the lists of peers differ; start that voter, or give all ` +
-            'nodes the same list, without that voter if the new node replaces it',
-        );
-      const why = this.#whyStays(seen, omitted) ?? rejections[silentFirst.indexOf(omitted)];
-      return waits(`it is to replace the silent voter ${omitted.scribeId}, but ${why}`);
+  /** Takes the vote from a voter that is no longer listed. Its place is given up only if enough listed voters stay. */
+  #departure(seen: Moment, voter: ScribeMember): readonly Task[] {
+    const { configuration, declared } = seen;
+    const stays = (why: string): Task => ({
+      decision: wait(`the voters do not list ${describe(voter)}, but it keeps its vote, because ${why}`),
+    });
+    const why = this.#whyStays(seen, voter);
+    if (why !== null) return [stays(why)];
+    const staying = configuration.scribes.filter(
+      (it) => declared.lists(it) || seen.spareAddresses.includes(it.address),
+    );
+    if (declared.count === null || staying.length < declared.count) {
+      const admissions = listedNewcomers(seen).map((newcomer) =>
+        this.#admission(seen, newcomer, voter, (change) => whyRisky(seen, change)),
+      );
+      return [...admissions, stays(declared.count === null ? DISAGREEMENT : NO_SUCCESSOR)];
     }
-    const change = { kind: 'add', member } as const;
-    const rejection = whyNot(seen, change, listedBy(seen, answer));
-    if (rejection !== null) return waits(rejection);
-    return { decision: { kind: 'add', change, what: `scribe ${member.scribeId} at ${member.address} is added` } };
+    const change = { kind: 'remove', scribeId: voter.scribeId } as const;
+    // A dead voter protects against the loss of no zone.
+    const rejection =
+      whyRefused(configuration, change) ?? (isSilent(seen, voter) ? null : whyRisky(seen, change, staying));
+    if (rejection !== null) return [stays(rejection)];
+    const what = `scribe ${voter.scribeId} is removed, because the voters no longer list it`;
+    return [{ decision: { kind: 'remove', change, what }, leaving: voter }];
+  }
+
+  /** Returns why an unlisted voter may not lose its place now; null if it may. */
+  #whyStays(seen: Moment, voter: ScribeMember): string | null {
+    if (!this.#unlisted.hasLasted(voter, UNLISTED_MILLIS, seen.now)) return 'the peers have only just changed';
+    if (isSilent(seen, voter)) return null;
+    // While another voter is down or lacks data, the cluster may need this voter's vote or its copy.
+    const unwell = seen.configuration.scribes.filter((it) => it !== voter && !seen.healthy.has(it.storageUuid));
+    if (unwell.length !== 0) return `${names(unwell)} must first be healthy`;
+    const isBroken = answerOf(seen, voter)?.canStore === false;
+    return isBroken ? null : whyShardsKeep(seen.laggingShards ?? [], voter.storageUuid);
+  }
+
+  #replacementBySpare(seen: Moment, dead: ScribeMember): readonly Task[] {
+    const { configuration, now } = seen;
+    const spares = sparesIn(seen);
+    if (spares.length + seen.spareAddresses.length === 0) return [];
+    const forSpare = (decision: Wait | Step): Wait | Step =>
+      isStep(decision) ? decision : { ...decision, isForSpare: true };
+    const stays = (why: string): Task => ({
+      decision: forSpare(wait(`scribe ${dead.scribeId} is not replaced${why}`)),
+    });
+    const isCalm = (scribe: ScribeMember): boolean => this.#healthy.hasLasted(scribe, this.#calmMillis, now);
+    const unwell = configuration.scribes.filter((scribe) => scribe !== dead && !isCalm(scribe));
+    if (!this.#silent.hasLasted(dead, this.#afterMillis, now))
+      return [stays(` until it has been dead for ${this.#afterMillis / 1000} s`)];
+    if (unwell.length > 0)
+      return [stays(`: ${names(unwell)} must first be healthy for a while, to rule out a partition`)];
+    if (!seen.hasAllWorkerAnswers) return [stays(': a worker has not reported whether it reaches that scribe')];
+    const admissions = spares
+      .filter(isCalm)
+      .map((spare) => this.#admission(seen, spare, dead, (change) => whyWorse(configuration, change, seen.zoneOf)))
+      .map((task) => ({ ...task, decision: forSpare(task.decision) }));
+    return [...admissions, stays(': no spare has been ready for long enough')];
+  }
+
+  /** Plans to give a newcomer a vote, in the place of `leaving` if that is given. */
+  #admission(
+    seen: Moment,
+    newcomer: AnsweringScribe,
+    leaving: ScribeMember | undefined,
+    whyZonesForbid: (change: MembershipChange) => string | null,
+  ): Task {
+    const { scribeId, storageUuid, address } = newcomer;
+    const member = { scribeId, storageUuid, address };
+    const change: MembershipChange & Pick<Step, 'kind'> =
+      leaving === undefined ? { kind: 'add', member } : { kind: 'replace', scribeId: leaving.scribeId, member };
+    // A voter can move away just after the newcomer has taken its id. The id is chosen when a directory is formatted.
+    const hasNamesake = seen.configuration.scribes.some((voter) => voter.scribeId === scribeId && voter !== leaving);
+    const why = hasNamesake
+      ? 'a voter has the same id; restart the new node on an empty directory, and if it has a certificate from an ' +
+        'authority, with a certificate for another id'
+      : (this.#whyUnfit(newcomer, seen.now) ?? whyRefused(seen.configuration, change) ?? whyZonesForbid(change));
+    if (why !== null) return { decision: wait(`scribe ${scribeId} cannot join yet: ${why}`), newcomer };
+    const what = `${describe(member)} ${leaving === undefined ? 'is added' : `replaces ${describe(leaving)}`}`;
+    return { decision: { kind: change.kind, change, what }, newcomer, leaving };
   }
 
   /** Returns why a newcomer is not admitted in any place; null if it may be. */
@@ -381,88 +415,22 @@ export class Reconciler {
     if (setback.isByOperator) return 'an operator has cancelled its addition; restart it to try again';
     return now - setback.at < RETRY_MILLIS ? 'it stopped copying at its last attempt, and will be tried again' : null;
   }
-
-  /** Returns why a voter may not lose its place now; null if it may. */
-  #whyStays(seen: Moment, voter: ScribeMember): string | null {
-    const { lists, now } = seen;
-    const listers = lists.listersOf(voter);
-    const remedy = 'start it again, or run `scriptorium members replace`, or take it off every list of peers';
-    if (listers.length > 0) return `${voter.address} is still listed by ${listers.join(', ')}; ${remedy}`;
-    if (!lists.isUnlisted(voter)) return `${voter.address} is listed as a spare`;
-    if (!seen.hasAllWorkerAnswers) return UNREPORTED;
-    if (!this.#unlisted.hasLasted(voter, UNLISTED_MILLIS, now)) return 'the lists of peers have only just changed';
-    if (isSilent(seen, voter)) {
-      const millis = lists.isDelisted(voter) ? UNLISTED_MILLIS : SILENT_MILLIS;
-      return this.#silent.hasLasted(voter, millis, now) ? null : `it has been silent for less than ${millis / 1000} s`;
-    }
-    if (!lists.isDelisted(voter)) return 'it answers, and no other node has taken it off its list';
-    // A voter that is cut off may list this voter, and a voter that lacks data may need this voter's copy.
-    const unwell = seen.configuration.scribes.filter(
-      (scribe) => scribe !== voter && !seen.healthy.has(scribe.storageUuid),
-    );
-    if (unwell.length !== 0) return `${names(unwell)} must first be healthy`;
-    const isBroken = answerOf(seen, voter)?.canStore === false;
-    return isBroken ? null : whyShardsKeep(seen.laggingShards ?? [], voter.storageUuid);
-  }
-
-  /** Decides on removing a voter without a replacement. Returns null if the lists do not ask for that. */
-  #removal(seen: Moment, voter: ScribeMember): Wait | Step | null {
-    const { configuration, lists } = seen;
-    const isDead = isSilent(seen, voter);
-    if (lists.isEmpty || !lists.isUnlisted(voter) || !(isDead || lists.isDelisted(voter))) return null;
-    const waits = (why: string): Wait => wait(`no other node lists scribe ${voter.scribeId}, but it stays: ${why}`);
-    if (lists.areContradictory)
-      return waits('every voter has been taken off some list of peers; give all nodes the same list');
-    const why = this.#whyStays(seen, voter);
-    if (why !== null) return waits(why);
-    // A silent voter that no node has taken off its list may be healthy, and only cut off from nodes with stale lists.
-    // Such a voter is removed only from an even number of voters, because the cluster then survives as many losses
-    // without the voter as with it.
-    const size = configuration.scribes.length;
-    if (size % 2 === 1 && !lists.isDelisted(voter))
-      return waits(
-        'no node has taken it off its list, so it may only be cut off; add it to the peers of the other nodes, or if ' +
-          `it is gone for good, run \`members remove --id ${voter.scribeId}\``,
-      );
-    // If the lists name a scribe that has not come yet, the voter keeps its place for that scribe. But a dead voter
-    // among an even number of voters only raises the quorum, so it does not keep its place for long.
-    const isBurden =
-      size % 2 === 0 && lists.isDelisted(voter) && this.#silent.hasLasted(voter, SILENT_MILLIS, seen.now);
-    if (size <= lists.longestWithout(voter) && !isBurden)
-      return waits('the lists name a scribe that has not joined yet; start that scribe, or shorten the lists');
-    const change = { kind: 'remove', scribeId: voter.scribeId } as const;
-    // A dead voter protects against the loss of no zone.
-    const staying = configuration.scribes.filter((scribe) => !lists.isUnlisted(scribe));
-    const rejection = isDead ? whyRefused(configuration, change) : whyNot(seen, change, staying);
-    if (rejection !== null) return waits(rejection);
-    return { kind: 'remove', change, what: `scribe ${voter.scribeId} is removed, because no other node lists it` };
-  }
-
-  #replacementBySpare(seen: Moment, dead: ScribeMember): Wait | Step {
-    const { configuration, now } = seen;
-    assert(isSilent(seen, dead), 'a spare does not replace a scribe that is alive');
-    const stays = `scribe ${dead.scribeId} is not replaced`;
-    const unwell = configuration.scribes.filter(
-      (scribe) => scribe !== dead && !this.#healthy.hasLasted(scribe, this.#calmMillis, now),
-    );
-    if (!this.#silent.hasLasted(dead, this.#afterMillis, now))
-      return wait(`${stays} until it has been dead for ${this.#afterMillis / 1000} s`);
-    if (unwell.length > 0)
-      return wait(`${stays}: ${names(unwell)} must first be healthy for a while, to rule out a partition`);
-    if (!seen.hasAllWorkerAnswers) return wait(`${stays}: a worker has not reported whether it reaches that scribe`);
-    let why = 'no spare has been ready for long enough';
-    for (const member of seen.spares.filter((scribe) => this.#ready.hasLasted(scribe, this.#calmMillis, now))) {
-      const change = { kind: 'replace', scribeId: dead.scribeId, member } as const;
-      const rejection = whyRefused(configuration, change) ?? whyWorse(configuration, change, seen.zoneOf);
-      if (rejection === null)
-        return { kind: 'replace', change, what: `spare ${member.scribeId} replaces scribe ${dead.scribeId}` };
-      why = `with spare ${member.scribeId}, ${rejection}`;
-    }
-    return wait(`${stays}: ${why}`);
-  }
 }
 
 const isSilent = ({ alive }: Observation, { storageUuid }: ScribeMember): boolean => !alive.has(storageUuid);
+
+/** A voter at one of the `spareAddresses` is on no list of peers, and yet keeps its place. */
+const isUnlisted = ({ declared, spareAddresses }: Moment, scribe: ScribeMember): boolean =>
+  declared.omits(scribe) && !spareAddresses.includes(scribe.address);
+
+/** A newcomer without a list of its own was started to wait for a command, so the lists do not admit it. */
+const listedNewcomers = ({ scribes, declared }: Moment): readonly AnsweringScribe[] =>
+  scribes.filter((scribe) => scribe.isNewcomer && scribe.peers !== null && declared.lists(scribe));
+
+const sparesIn = (seen: Moment): readonly AnsweringScribe[] => [
+  ...seen.scribes.filter(({ isNewcomer, address }) => isNewcomer && seen.spareAddresses.includes(address)),
+  ...listedNewcomers(seen),
+];
 
 const holds = (scribes: readonly ScribeMember[], { storageUuid }: ScribeMember): boolean =>
   scribes.some((scribe) => scribe.storageUuid === storageUuid);
@@ -484,17 +452,16 @@ function whyRefused(configuration: Configuration, change: MembershipChange): str
 }
 
 /**
- * Returns why a change is refused, or would make the loss of a zone worse; null if neither is the case. A worse layout
- * is accepted as one step of several, if the scribes `goal` that the lists ask for in the end are no worse than now.
+ * Returns why a change would make the loss of a zone worse; null if it would not. A worse layout is accepted as one
+ * step of several, if the scribes `goal` that the lists ask for in the end are no worse than now.
  */
-function whyNot(
+function whyRisky(
   { configuration, zoneOf }: Observation,
   change: MembershipChange,
   goal?: readonly ScribeMember[],
 ): string | null {
-  const refusal = whyRefused(configuration, change);
   const risk = whyWorse(configuration, change, zoneOf);
-  if (refusal !== null || risk === null) return refusal;
-  if (goal !== undefined && whyWorse(configuration, change, zoneOf, { scribes: goal }) === null) return null;
-  return `after the change, ${risk}; choose other zones, or run the \`members\` command with --allow-zone-risk`;
+  if (risk === null || (goal !== undefined && whyWorse(configuration, change, zoneOf, { scribes: goal }) === null))
+    return null;
+  return `after the change, ${risk}; choose other zones, or make the change with \`members add\`, \`replace\` or \`remove\`, and --allow-zone-risk`;
 }

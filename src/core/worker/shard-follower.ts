@@ -206,13 +206,14 @@ export class ShardFollower {
 /**
  * Returns the step that gives a member the address that it has in shard 0. The leader also learns addresses from its
  * own links, and may be ahead of shard 0. So it takes an address only if the member answers there, or if the member is
- * silent and its present address belongs to another voter.
+ * silent and a voter that the shard lacks needs its present address.
  */
 function moveTowards(goal: Voters, seen: ShardObservation): Step | undefined {
   for (const own of membersOf(seen.configuration)) {
     const member = find(goal.scribes, own);
     if (member === undefined || member.address === own.address) continue;
-    const isDisplaced = !isAlive(seen, own) && goal.scribes.some(({ address }) => address === own.address);
+    const missing = without(goal.scribes, membersOf(seen.configuration));
+    const isDisplaced = !isAlive(seen, own) && missing.some(({ address }) => address === own.address);
     if (answerAt(seen, member) === undefined && !isDisplaced) continue;
     const change: MembershipChange = { kind: 'replace', scribeId: own.scribeId, member };
     return { kind: 'replace', change, what: `scribe ${own.scribeId} has moved to ${member.address}` };

@@ -699,7 +699,9 @@ export class Links {
     if (wasCurrent) this.#peers.delete(peer.key);
     this.#peersChanged();
     if (this.#closed) return;
-    if (code === CLOSE_REPLACED && this.#peers.has(peer.key)) peer.wanted?.covered(peer.key);
+    // A link to a twin of this scribe does not show what answers at this address, so the address is dialled again.
+    const isCovered = code === CLOSE_REPLACED && this.#peers.get(peer.key)?.listensAt === peer.listensAt;
+    if (isCovered) peer.wanted?.covered(peer.key);
     else peer.wanted?.ended(`closed: ${code} ${reason}`);
     if (!wasCurrent) return;
     if (peer.peer.role === 'worker') this.#olderWorkers.left(peer.peer.identity);

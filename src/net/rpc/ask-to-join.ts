@@ -7,7 +7,7 @@ import { askOnce } from './status-queries.ts';
 
 export interface JoinRequest {
   readonly member: ScribeMember;
-  /** True if the scribe asks to be admitted. It must then repeat the request every second until it is a member. */
+  /** True if the scribe has never voted, so that it may be admitted with its disk. */
   readonly isNewcomer: boolean;
   /** The last entry that the scribe knows to be committed. */
   readonly committed: EntryId;
@@ -30,8 +30,8 @@ export interface JoinAnswer extends JoinVerdict {
  */
 export async function askToJoin(leader: string, access: Access, request: JoinRequest): Promise<JoinAnswer> {
   const answer: Partial<JoinAnswer> = await askOnce(leader, access, { kind: 'askToJoin', ...request });
-  const { isMember, why, isListed, isDispensable, sharesHistory, term, commitIndex } = answer;
-  const hasFlags = [isMember, isDispensable, sharesHistory, isListed ?? false].every(
+  const { isMember, isReady, why, isListed, isDispensable, sharesHistory, term, commitIndex } = answer;
+  const hasFlags = [isMember, isDispensable, sharesHistory, isListed ?? false, isReady ?? false].every(
     (flag) => typeof flag === 'boolean',
   );
   if (

@@ -46,8 +46,7 @@ export interface ServerOptions {
    */
   readonly share?: PortShare | undefined;
   /**
-   * Set if the server was started with a list of peers. Returns the addresses of the scribes that the list names now,
-   * including the scribe of this server's own node.
+   * Set if the server was started by its peers. Returns the list of peers, or the present addresses of the DNS name.
    * @internal
    */
   readonly listedPeers?: (() => readonly string[]) | undefined;

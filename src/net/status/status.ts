@@ -10,7 +10,7 @@ import type { NativeReadStats } from '../../base/addon/values.ts';
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import type { Bound } from '../../base/alarms/bounds.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
-import { MAX_SCRIBES } from '../../core/limits.ts';
+import { MAX_PEERS } from '../../core/limits.ts';
 import type {
   Configuration,
   EntryId,
@@ -164,13 +164,10 @@ export interface ScribeStatus extends SettingsStatus {
   readonly address: string;
   /** The scribe's zone. Absent if not set. */
   readonly zone?: string;
-  /**
-   * The addresses of the scribes that this scribe lists as its peers now, including its own address. Absent if the
-   * scribe was started without peers and without an address, and in older versions.
-   */
+  /** The scribe's list of peers, or the present addresses of its DNS name. Absent if it has none, or is a spare. */
   readonly peers?: readonly string[];
-  /** The storage uuids of the members that this scribe has listed earlier and no longer lists. Present with `peers`. */
-  readonly delisted?: readonly string[];
+  /** The number of voters that the scribe was given together with a DNS name. Absent for a fixed list of peers. */
+  readonly peerCount?: number;
   /** True if the scribe's node also runs a worker of this shard, at the same address. Otherwise absent. */
   readonly hasWorker?: true;
   /** As `WorkerStatus.awaitedShards`. A node's scribe reports them too, because it answers before the node's worker does. */
@@ -321,11 +318,6 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly zone?: string;
   /** The zone in which the leader should preferably run. Absent if not set. */
   readonly leaderZone?: string;
-  /**
-   * The addresses of the scribes that this worker lists as its peers now, including the scribe of its own node. Absent
-   * if the worker was started without peers and without an address, and in older versions.
-   */
-  readonly peers?: readonly string[];
   /** The zone that each scribe last reported, by storage uuid. Absent if this worker has neither a zone nor spares. */
   readonly scribeZones?: Readonly<Record<string, string | null>>;
   /** The state of the spare scribes. Absent if this worker was given no spares. */
@@ -453,8 +445,10 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
 /** `notReady` contains this text if the log belongs to a different state machine. Waiting will not resolve that. */
 export const WRONG_MACHINE = 'this worker applies nothing';
 
-/** Reads `peers` or `delisted` from another server's status. Returns null if the field is absent or malformed. */
+/** Explains the state `unsure`, after a subject that names the scribe. Other shards on the same disk are not affected. */
+export const LOST_FILES =
+  'has lost files of this log, or cannot read them, and has no vote in this log until it has copied them from another scribe';
+
+/** Reads `peers` from another server's status. Returns null if the field is absent or malformed. */
 export const textsIn = (field: unknown): readonly string[] | null =>
-  Array.isArray(field) && field.length <= 2 * MAX_SCRIBES && field.every((text) => typeof text === 'string')
-    ? field
-    : null;
+  Array.isArray(field) && field.length <= MAX_PEERS && field.every((text) => typeof text === 'string') ? field : null;

@@ -239,7 +239,7 @@ export class ScribeHost implements LogHost {
     return this.#options.advertise ?? this.address;
   }
 
-  /** Aborted when `close` begins, or an assertion fails. No further log may start then. */
+  /** Aborted when `close` begins, or the scribe halts. No further log may start then. */
   get closing(): AbortSignal {
     return this.#closing.signal;
   }
@@ -323,14 +323,16 @@ export class ScribeHost implements LogHost {
     this.#observers.failed(error);
   }
 
-  /**
-   * Stops the scribe from answering, because after a failed assertion its in-memory state cannot be trusted. The rest
-   * of the shutdown is left to the code that awaits `failed`, which calls `close`.
-   */
+  /** After a failed assertion, the scribe's state in memory cannot be trusted. */
   #assertionFailed(error: Error): void {
+    this.logger.error({ error: error.message, stack: error.stack }, 'an assertion failed; this scribe stops');
+    this.halt(error);
+  }
+
+  /** The rest of the shutdown is left to the code that awaits `failed`, which calls `close`. */
+  halt(error: Error): void {
     this.fail(error);
     this.#closing.abort(error);
-    this.logger.error({ error: error.message, stack: error.stack }, 'an assertion failed; this scribe stops');
     for (const log of this.#observers.logs.values()) {
       try {
         log.halt();
@@ -358,12 +360,14 @@ export class ScribeHost implements LogHost {
   }
 
   status(): StatusOfHost {
-    const { zone, listedPeers, hasWorker } = this.#options;
+    const { zone, peerCount, hasWorker } = this.#options;
+    const peers = this.#options.listedPeers?.() ?? [];
     const awaitedShards = this.#options.awaitedShards?.() ?? [];
     const stats = this.#journal.stats();
     return {
       ...(zone !== undefined && { zone }),
-      ...(listedPeers !== undefined && { peers: listedPeers() }),
+      ...(peers.length > 0 && { peers }),
+      ...(peerCount !== undefined && { peerCount }),
       ...(hasWorker === true && { hasWorker }),
       ...(awaitedShards.length > 0 && { awaitedShards }),
       freeBytes: this.#observers.meter.freeBytes,

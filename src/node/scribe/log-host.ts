@@ -37,6 +37,7 @@ export type StatusOfHost = SettingsStatus &
     ScribeStatus,
     | 'zone'
     | 'peers'
+    | 'peerCount'
     | 'hasWorker'
     | 'awaitedShards'
     | 'freeBytes'
@@ -86,6 +87,8 @@ export interface LogHost {
   attach(sublog: number, log: HostedLog): void;
   /** Reports that a write of the log has failed permanently. If the log is shard 0, the scribe must be stopped. */
   fail(error: unknown): void;
+  /** Stops all logs of the scribe from answering at once, and fails the scribe with `error`. */
+  halt(error: Error): void;
   status(): StatusOfHost;
 }
 

@@ -15,9 +15,11 @@
  */
 
 import { systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import type { Peer, ScribeOptions, ScribeStart } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { isNonVoter, membersOf, votersOf } from '../../core/quorum.ts';
+import { whySuperseded } from '../../core/scribe/superseded.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import type {
   Configuration,
@@ -38,7 +40,6 @@ import { factsOfLog } from './blobs/log-facts.ts';
 import { BlobService } from './blobs/service.ts';
 import { BlobStore } from './blobs/store.ts';
 import { openClientConnection } from './client-connection.ts';
-import { DelistedMembers } from './delisted-members.ts';
 import type { ShardBudget } from './disk-budget.ts';
 import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
@@ -56,7 +57,13 @@ import { WorkerSearch } from './worker-search.ts';
 /** The options of a scribe that concern its log. */
 export type LogOptions = Pick<
   ScribeNodeOptions,
-  'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes' | 'contacts' | 'hasWorkerOf'
+  | 'electionTimeoutMillis'
+  | 'maxLeaseMillis'
+  | 'maxUnarchivedBytes'
+  | 'maxLocalBytes'
+  | 'contacts'
+  | 'hasWorkerOf'
+  | 'listedPeers'
 > & {
   /** Returns where the scribes run now, if another log of this scribe finds that out. */
   readonly knownScribes?: () => readonly ScribeMember[];
@@ -89,7 +96,8 @@ export class ScribeLog implements HostedLog {
   readonly #search: WorkerSearch;
   readonly #stalls: StallWatch;
   readonly #leaderWatch: LeaderWatch;
-  readonly #delisted: DelistedMembers;
+  /** False for a scribe with a cluster file, whose address in the configuration may be that of a proxy. */
+  readonly #knowsAddress: boolean;
   readonly #holds = new Holds(systemClock);
   readonly #readiness = new ScribeReadiness();
   /**
@@ -116,7 +124,7 @@ export class ScribeLog implements HostedLog {
     this.#budget = budget;
     this.#notedSnapshot = objects.verified.at(-1)?.id;
     this.#leaderWatch = new LeaderWatch(host.metrics);
-    this.#delisted = new DelistedMembers(host.directory, host.metrics.alarms);
+    this.#knowsAddress = options.listedPeers !== undefined;
     this.#archive = new ArchiveMark(() => this.configuration, options.maxUnarchivedBytes);
     this.#driver = this.#makeDriver(start);
     this.#logStart = this.#makeLogStart();
@@ -216,7 +224,6 @@ export class ScribeLog implements HostedLog {
     const { logStart, bytes: logBytes } = this.#store.state();
     const state = this.#driver.stopped ? 'failed' : membershipState;
     const ofHost = this.#host.status();
-    const others = membersOf(configuration.configuration).filter((member) => member.storageUuid !== storageUuid);
     return {
       scribeId,
       storageUuid,
@@ -242,7 +249,6 @@ export class ScribeLog implements HostedLog {
       maxLeaseMillis: this.#timing.maxLeaseMillis,
       ...ofHost,
       ...(!ofHost.noSpace && this.#store.isAtQuota && { noSpace: true, shortage: 'QUOTA' as const }),
-      ...(ofHost.peers && { delisted: this.#delisted.update(ofHost.peers, others) }),
       ...this.#host.shards.status(),
     };
   }
@@ -390,6 +396,8 @@ export class ScribeLog implements HostedLog {
   }
 
   #receive(from: PeerKey, message: Message): void {
+    if (message.kind === 'configurationNotice' && from.startsWith('worker:') && this.#stopsFor(message.configuration))
+      return;
     this.#driver.step({ kind: 'message', from, message });
     this.#leaderWatch.observe(this.#driver.core);
     this.hasFollowed ||= message.kind === 'append';
@@ -400,6 +408,18 @@ export class ScribeLog implements HostedLog {
     // bring it up to date. It needs a snapshot, which `missed` starts to fetch from the other scribes.
     if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();
     if (message.kind === 'configurationNotice' && this.#driver.core.membershipState === 'unsure') this.#blobs.missed();
+  }
+
+  /** Stops the whole scribe, and returns true, if a worker's configuration shows that this disk is an outdated twin. */
+  #stopsFor(shown: LoggedConfiguration): boolean {
+    const { identity, reachedAt, directory } = this.#host;
+    const { configuration: newest, committedConfiguration: committed, commit } = this.#driver.core;
+    const address = this.#knowsAddress ? reachedAt : null;
+    const why = whySuperseded({ storageUuid: identity.storageUuid, address, newest, committed, commit }, shown);
+    if (why === null) return false;
+    const remedy = 'stop this node, and give it an empty directory once the other nodes serve without it';
+    this.#host.halt(new ScriptoriumError('WRONG_IDENTITY', `${directory} ${why}; ${remedy}`));
+    return true;
   }
 
   /** A snapshot or a repair can change `committed` too. The leader's next heartbeat then leads here. */

@@ -15,6 +15,11 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly identity?: Partial<JournalIdentity>;
   /**
+   * The declared number of voters, if `listedPeers` gives the addresses of a DNS name.
+   * @internal
+   */
+  readonly peerCount?: number | undefined;
+  /**
    * Whether the scribe's node also runs a worker. An automatic deploy then waits for that worker.
    * @internal
    */
@@ -78,6 +83,7 @@ export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
   identity: nested(optionsCheck<JournalIdentity>({ clusterId: TEXT, scribeId: TEXT, storageUuid: TEXT })),
   allowBuffered: BOOLEAN,
   contacts: FUNCTION,
+  peerCount: NUMBER,
   hasWorker: BOOLEAN,
   hasWorkerOf: FUNCTION,
   awaitedShards: FUNCTION,

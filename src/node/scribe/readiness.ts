@@ -8,7 +8,7 @@
  */
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { Index } from '../../core/types.ts';
-import type { ScribeStatus } from '../../net/status/status.ts';
+import { LOST_FILES, type ScribeStatus } from '../../net/status/status.ts';
 
 /** After this many election timeouts of silence, the leader is assumed to be gone, or to ignore this scribe. */
 const SILENCES = 4;
@@ -45,6 +45,7 @@ export class ScribeReadiness {
   /** Returns the reason why the scribe is not ready; null if it is ready. */
   whyNot(condition: Condition, following: Following, now: number): string | null {
     const { state, noSpace, isSettled, needsLeader = true } = condition;
+    if (state === 'unsure') return `this scribe ${LOST_FILES}`;
     if (state !== 'ok') return `this scribe is ${state}`;
     if (noSpace) return "this scribe's disk is full";
     const isLed = following !== null && now - following.lastMessageAt <= SILENCES * following.leaderTimeoutMillis;

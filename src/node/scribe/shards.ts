@@ -301,9 +301,16 @@ export class ScribeShards implements OtherShards {
         const message = `${this.#describe(shard)}: the journal has refused a write, so the log stops until the scribe restarts`;
         metrics.alarms.raise(FAILED_SHARD, message, { key: String(shard), cause });
       },
+      halt: (error) => host.halt(error),
       status: () => {
         // Operators change the members only in shard 0, so only that shard reports the list of peers.
-        const { peers: _, awaitedShards: _awaited, hasWorker: hasAnyWorker, ...status } = host.status();
+        const {
+          peers: _,
+          peerCount: _count,
+          awaitedShards: _awaited,
+          hasWorker: hasAnyWorker,
+          ...status
+        } = host.status();
         const listed = this.#listed(shard);
         // A scribe that does not know the shard's name yet must assume that its node serves the shard.
         const hasWorker = listed === undefined ? hasAnyWorker : this.#options.hasWorkerOf?.(listed.label);

@@ -30,7 +30,8 @@ export class BackgroundJobs {
   readonly services: Services;
   readonly boundsWatch: BoundsWatch;
   /** Changes the members: shard 0 follows the peers and spares, and every other shard follows shard 0. */
-  readonly reconciler: Pick<ReconcilerDriver, 'status' | 'askToJoin' | 'stop'>;
+  readonly reconciler: Pick<ReconcilerDriver, 'status' | 'askToJoin' | 'stop'> &
+    Partial<Pick<ReconcilerDriver, 'checkAddition'>>;
   readonly guard: ReplayGuard;
   /** Null if the worker runs an engine, such as Redis. `EngineStateHashes` then writes the state hashes. */
   readonly stateHashWriter: StateHashWriter | null;

@@ -19,6 +19,7 @@ import type { LoggedClock } from '../../base/logged-clock.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import { assert } from '../../core/assert.ts';
 import type { Anomaly, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
+import type { PeerKey } from '../../core/messages.ts';
 import { commitQuorumOf } from '../../core/quorum.ts';
 import {
   type Batch,
@@ -47,6 +48,11 @@ interface WorkerDriverOptions {
   readonly configuration: LoggedConfiguration;
   /** The snapshot from which `host` was restored, or null. */
   readonly snapshot: SnapshotBase | null;
+  /**
+   * Called before the first message on each link, and before each request for a vote. It sends the configuration to a
+   * voter, which can then tell that it is an outdated twin of its disk (core/scribe/superseded.ts).
+   */
+  showConfiguration?(to: PeerKey): void;
   readonly timing: WorkerOptions;
   readonly proposals: ProposalLimits;
   /** A pool for the memory of batches. Give one only if `host` keeps no reference to a batch after applying it. */
@@ -131,8 +137,12 @@ export class WorkerDriver {
     if (event.kind === 'message' && event.message.kind === 'appendReply')
       this.#options.metrics.heard(event.from, event.message, now - this.#options.links.heldMillisOf(event.from));
     const { timestampMillis: before, heard } = this.#core;
+    if (event.kind === 'linkUp') this.#options.showConfiguration?.(event.from);
     const effects = this.#core.step(event, now);
     const { timestampMillis, role } = this.#core;
+    if (role === 'candidate')
+      for (const { to, message } of effects.sends)
+        if (message.kind === 'vote' || message.kind === 'transferVote') this.#options.showConfiguration?.(to);
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
     // If a leader is heard after a long silence, announce that the cluster has a leader again.

@@ -12,9 +12,9 @@ import { assert } from '../../core/assert.ts';
 import type { Peer } from '../../core/effects.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import { type Message, type PeerKey, type ProbeReply, scribeKey } from '../../core/messages.ts';
-import { membersOf } from '../../core/quorum.ts';
+import { isVoter, membersOf } from '../../core/quorum.ts';
 import { shardTiming, workerTiming } from '../../core/timing.ts';
-import type { Index, ScribeMember, WorkerIdentity } from '../../core/types.ts';
+import { FIRST_TERM, type Index, type ScribeMember, type WorkerIdentity } from '../../core/types.ts';
 import { hostAndPort } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
 import { answersForAbsence } from '../../net/rpc/objects.ts';
@@ -305,6 +305,7 @@ export class WorkerIncarnation {
       random,
       loggedClock: this.#options.loggedClock,
       links: this.#links,
+      showConfiguration: (to) => this.#showConfiguration(to),
       failed: (cause) => void this.#end(cause, 0),
       outdated: (index) => {
         const cause = new ScriptoriumError('RANGE_GONE', `the scribes have dropped the log up to ${index}`);
@@ -348,6 +349,14 @@ export class WorkerIncarnation {
     this.#jobs.services.changed();
   }
 
+  /** No leader has the term of this notice. So the scribe only compares the configuration with its own. */
+  #showConfiguration(to: PeerKey): void {
+    const { configuration } = this.#driver!.core;
+    const peer = this.#peers.get(to);
+    if (peer?.role === 'scribe' && isVoter(configuration.configuration, peer.storageUuid))
+      this.#links.offer(to, { kind: 'configurationNotice', term: FIRST_TERM, configuration, committed: false });
+  }
+
   /** Addresses of the other workers; empty unless this worker leads. */
   get #learners(): readonly string[] {
     return this.#driver?.core.role === 'leader' ? this.#links.workers.map(({ address }) => address) : [];
@@ -376,9 +385,11 @@ export class WorkerIncarnation {
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
       readWithToken: (readToken, isWanted) => this.readWithToken(readToken, isWanted),
-      changeMembers: (change) =>
-        this.#members?.inTurn(change, (begin) => this.#changeMembers(change, begin)) ??
-        Promise.reject(this.#notBegun()),
+      changeMembers: async (change) => {
+        if (change.kind === 'add') await this.#jobs?.reconciler.checkAddition?.(change.member);
+        if (this.#members === null) throw this.#notBegun();
+        await this.#members.inTurn(change, (begin) => this.#changeMembers(change, begin));
+      },
       askToJoin: (request) => this.#withJobs(({ reconciler }) => reconciler.askToJoin(request)),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.takeFor(queries) : scheduler.takeNow())),

@@ -1,13 +1,14 @@
 /**
  * The part of the bootstrap that concerns workers: a worker that was given only the addresses of its peers finds out
- * which cluster they have formed (see forming.ts). This file also has the periodic checks that the list of peers still
- * agrees with the cluster's members.
+ * which cluster they have formed (see forming.ts). This file also has the periodic checks of the peers that are
+ * no members.
  */
 
 import { ABSENT_PEER, UNLISTED_MEMBER } from '../../base/alarms/kinds.ts';
+import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { membersOf } from '../../core/quorum.ts';
-import type { Configuration } from '../../core/types.ts';
+import { isVoter, membersOf } from '../../core/quorum.ts';
+import type { ScribeMember } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
@@ -17,11 +18,10 @@ import type { Peering } from './peering.ts';
 /** Returns whether the cluster has ever had a leader. Entry 1 is written by formatting, all later ones by leaders. */
 const wasLed = ({ tail }: ScribeStatus): boolean => tail.index > 1;
 
-/** Returns the peers that match no member of the configuration, neither by id nor by address. */
-const outside = (configuration: Configuration, peers: readonly Peer[]): Peer[] =>
-  peers.filter((peer) =>
-    membersOf(configuration).every(({ scribeId, address }) => scribeId !== peer.scribeId && address !== peer.address),
-  );
+/** How long a listed peer that has answered as a spare is left alone. */
+const SPARE_MILLIS = 10_000;
+/** How long a listed peer may be absent before the alarm is raised. Nodes are seldom started at the same moment. */
+const ABSENT_MILLIS = 5000;
 
 function answerOf(scribe: ScribeNode): Answer {
   const { scribeId, address } = scribe.status();
@@ -45,13 +45,8 @@ export async function findCluster(
 ): Promise<{ readonly clusterId: string; readonly localHost?: string | undefined }> {
   const own = beside === null ? [] : [beside];
   for (;;) {
-    // On an ordinary restart no peer needs to be queried: the cluster has had a leader, and all peers are members.
-    if (
-      beside !== null &&
-      wasLed(beside.status()) &&
-      outside(beside.status().configuration, peering.others).length === 0
-    )
-      return { clusterId: beside.clusterId };
+    // A node with data belongs to the cluster of that data, whatever its peers say.
+    if (beside !== null && wasLed(beside.status())) return { clusterId: beside.clusterId };
     const answers = await peering.ask();
     const clusterId = clusterAmong([...own.map(answerOf), ...answers]);
     if (typeof clusterId !== 'string') {
@@ -71,35 +66,61 @@ export async function findCluster(
 }
 
 /**
- * Checks that the peers still belong to the cluster of `worker`, and raises an alarm for peers that do not. No peer is
- * queried while the worker is ready and all peers are members.
- *
- * Returns an error if a majority of the peers belongs to one other cluster, for example because all scribes were wiped
- * and have formed a new cluster. Otherwise returns null.
- *
- * @param count the total number of peers, including this node's own scribe.
+ * Returns an error if a worker without a scribe reaches no scribe of its cluster, while most of its peers belong to one
+ * other cluster. That happens when all scribes were wiped and have formed a new cluster. Otherwise returns null.
  */
-export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count: number): Promise<Error | null> {
-  const { clusterId, configuration, links } = worker.status();
-  const isLinked = (peer: Peer) =>
-    links?.wanted.some(({ address, state }) => address === peer.address && state === 'up');
-  const isReady = worker.whyNotReady() === null;
-  const answers = await peering.ask(
-    isReady ? outside(configuration, peering.others) : peering.others.filter((peer) => !isLinked(peer)),
-  );
-  const clusters = answers.map((answer) => (answer.kind === 'formatted' ? answer.clusterId : null));
-  const absent = answers.map((answer, at) =>
-    clusters[at] === clusterId
-      ? `${answer.address} runs, and its readiness says why it does not join`
-      : describe(answer),
-  );
-  const voters = configuration.scribes.map(({ address }) => address).join(', ');
-  const message = `the voters are ${voters}, but the list of peers names a host that is no member: ${absent.join('; ')}`;
-  worker.alarms.update(ABSENT_PEER, isReady && absent.length > 0 ? message : null);
-  const majorityId = clusters.find((id) => 2 * clusters.filter((other) => other === id).length > count) ?? clusterId;
+export async function whyLeftBehind(peering: Peering, worker: WorkerNode): Promise<Error | null> {
+  if (worker.summary.clusterView?.scribes.some(({ isReached }) => isReached)) return null;
+  const { clusterId } = worker.status();
+  const clusters = (await peering.ask()).map((answer) => (answer.kind === 'formatted' ? answer.clusterId : null));
+  const isMost = (id: string | null): boolean => 2 * clusters.filter((other) => other === id).length > clusters.length;
+  const majorityId = clusters.find(isMost) ?? clusterId;
   if (majorityId === clusterId) return null;
   const why = `this worker belongs to the cluster ${clusterId}, but most of its peers belong to ${majorityId}`;
   return new ScriptoriumError('WRONG_CLUSTER', `${why}; restart this worker`);
+}
+
+/**
+ * Lets a voter call the listed peers that are no members. Blank peers that list only each other, as after a switch of a
+ * DNS name, would otherwise form a second cluster. A peer that does not turn up in this cluster raises `absent-peer`.
+ */
+export class OutsiderCalls {
+  readonly #peering: Peering;
+  readonly #scribe: ScribeNode;
+  readonly #own: ScribeMember;
+  /** The last answer of each listed peer that is no member, and since when that peer has been absent. */
+  #heard = new Map<string, { readonly answer: Answer; readonly at: number; readonly absentSince: number | null }>();
+
+  constructor(peering: Peering, scribe: ScribeNode, own: ScribeMember) {
+    this.#peering = peering;
+    this.#scribe = scribe;
+    this.#own = own;
+  }
+
+  /** Call this twice a second. It sends nothing while all listed peers are members. */
+  async poll(): Promise<void> {
+    const { configuration } = this.#scribe.summary;
+    const members = membersOf(configuration).map(({ address }) => address);
+    const listed = isVoter(configuration, this.#own.storageUuid) ? this.#peering.others : [];
+    const outsiders = listed.filter(({ address }) => !members.includes(address));
+    this.#heard = new Map(
+      await Promise.all(outsiders.map(async (peer) => [peer.address, await this.#call(peer)] as const)),
+    );
+    const absent = [...this.#heard.values()].flatMap(({ answer, at, absentSince }) =>
+      absentSince !== null && at - absentSince >= ABSENT_MILLIS ? describe(answer) : [],
+    );
+    const message = `the members are ${members.join(', ')}, but the list of peers names a host that is no member: ${absent.join('; ')}`;
+    this.#scribe.metrics.alarms.update(ABSENT_PEER, absent.length > 0 ? message : null);
+  }
+
+  async #call(peer: Peer) {
+    const at = systemClock.now();
+    const last = this.#heard.get(peer.address);
+    if (last?.absentSince === null && at - last.at < SPARE_MILLIS) return last;
+    const answer = await this.#peering.call(peer, this.#own.address);
+    const isInside = answer.kind === 'formatted' && answer.clusterId === this.#scribe.clusterId;
+    return { answer, at, absentSince: isInside ? null : (last?.absentSince ?? at) };
+  }
 }
 
 /**

@@ -13,16 +13,17 @@
  * b. Every peer stayed blank from picking its uuid until making its own promise.
  * c. So all peers were blank just before the first promise.
  *
- * If some peer is already formatted, no new cluster is formed, and the scribe joins that peer's cluster.
+ * If some peer is already formatted, or a voter of a cluster calls, no new cluster is formed, and the scribe joins that
+ * cluster.
  * See docs/decisions/0068-forming-by-peers-and-a-secret.md.
  *
  * This file only decides the next step, and does no I/O. src/embed/by-peers.ts drives the other files of the folder:
  * - volume.ts carries out the steps on a scribe's directory.
  * - peers.ts, peering.ts, peer-query.ts and peer-waiter.ts assign names to the peers, query them and wait for them.
  * - peer-name.ts follows a DNS name that stands for all peers.
- * - ownership.ts checks that a formatted directory is not a copy of another scribe's.
+ * - ownership.ts checks that a formatted directory is neither a copy of another scribe's nor an old copy of its own.
  * - naming.ts finds a free id for a blank scribe, and lost-disks.ts notices that too few disks are left.
- * - joining.ts asks the leader to admit a scribe, and discarding.ts empties the directory of a removed scribe.
+ * - joining.ts asks the leader where a scribe stands, and discarding.ts empties the directory of a removed scribe.
  * - discovery.ts and reach-cluster.ts let workers and operators find the cluster.
  * - earlier-clusters.ts handles an archive that an earlier cluster has left behind.
  * - issued-certificates.ts and no-secret.ts handle nodes that have certificates from an authority, or none at all.
@@ -107,11 +108,14 @@ export const answerOf = (
   bootstrapPromise: bootstrapPromises.at(-1)?.clusterId ?? null,
 });
 
-/** What a blank scribe knows in addition if its peers come from a DNS name, whose answers may be partial or change. */
+/** What a blank scribe knows apart from the answers of its peers. The answers of DNS may be partial, or change. */
 interface Doubts {
   /** Why the list of peers must not be used to form a cluster; null if it may. */
   readonly whyNotForm: string | null;
-  /** The answers from addresses that the name had earlier. A scribe there may be forming a cluster with this one. */
+  /**
+   * The answers from voters that have called, and from addresses that the name had earlier. A scribe at such an address
+   * may be forming a cluster with this one.
+   */
   readonly unlisted: readonly Answer[];
 }
 

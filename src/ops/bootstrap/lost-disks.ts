@@ -1,55 +1,48 @@
 /**
- * Recognizes a cluster that has lost so many disks that waiting will not help. All its nodes run, and their blank disks
- * wait for a leader to make them members. Without this diagnosis, each node would report only that no worker leads.
+ * Recognizes a cluster that has lost so many disks that waiting will not help. Its nodes run, and their blank disks wait
+ * for a leader to make them members. Without this diagnosis, each node would report only that no worker leads.
+ *
+ * The remedy may lose writes, so the diagnosis must be certain. A host that is silent may always have a voter's disk.
  */
-import { LOST_QUORUM } from '../../base/alarms/kinds.ts';
-import { isMember, isVoteQuorum, votersOf } from '../../core/quorum.ts';
-import type { ScribeNode } from '../../node/scribe/node.ts';
+import { failureTolerance, votersOf } from '../../core/quorum.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
+import { NO_LEADER_HEARD } from '../../node/scribe/readiness.ts';
 import { type MetScribe, newestAmong } from '../operator/control/members.ts';
+import type { Peer } from './forming.ts';
 import type { Peering } from './peering.ts';
 
-const CONSEQUENCE =
-  'No new cluster is formed, because that would lose writes. Bring a lost disk back, or see ' +
-  'docs/operating/lost-quorum.md';
-
-/**
- * Returns a message for the operator if the voters whose disks remain cannot form a quorum. Otherwise returns null.
- *
- * @param met The scribes that have answered.
- * @param isEverybody True if all listed peers are in `met`.
- */
-export function whyLost(met: readonly MetScribe[], isEverybody: boolean): string | null {
-  const configuration = newestAmong(met);
-  if (configuration === null || configuration.index === 0) {
-    const areAllNew = isEverybody && met.every(({ status }) => status.state === 'not-member');
-    const why = 'the disks of all members are lost: every peer has started on a new disk, and none has copied the log';
-    return areAllNew ? `${why}. ${CONSEQUENCE}` : null;
-  }
-  // A voter's disk counts as lost if it answers nowhere, although all peers answer or a new disk has taken its address.
-  // Another voter at its address is no sign of a loss, because the two may have exchanged their addresses.
-  const isNew = ({ status }: MetScribe): boolean =>
-    status.state !== 'removed' && !isMember(configuration, status.storageUuid);
-  const isReplaced = (address: string): boolean =>
-    met.some((one) => isNew(one) && (isEverybody || one.address === address));
-  const lost = votersOf(configuration).filter(
-    ({ storageUuid, address }) => met.every(({ status }) => status.storageUuid !== storageUuid) && isReplaced(address),
-  );
-  if (isVoteQuorum(configuration, (uuid) => lost.every(({ storageUuid }) => storageUuid !== uuid))) return null;
-  const names = lost.map(({ scribeId }) => scribeId).join(', ');
-  return `the disks of ${names} are lost, and the other scribes cannot form a quorum. ${CONSEQUENCE}`;
+/** The answers of all hosts that may have a disk of the cluster. */
+export interface Survey {
+  readonly met: readonly MetScribe[];
+  /** How many hosts have given no status, or are missing from the DNS name. */
+  readonly silentCount: number;
 }
 
-/** Raises or clears the alarm `lost-quorum` of `scribe`. No peer is queried while the scribe has a leader. */
-export async function reportLostDisks(peering: Peering, scribe: ScribeNode): Promise<void> {
-  const { others, whyIncomplete } = peering;
-  const status = scribe.status();
-  const isLed = status.state === 'ok' ? status.notReady === null : status.leader !== null;
-  // Ask the voters too. While the cluster shrinks, a healthy voter may be missing from this node's list.
-  const unlisted = votersOf(status.configuration).filter(({ address }) =>
-    [status, ...others].every((peer) => peer.address !== address),
+export const isLed = ({ leader, notReady }: ScribeStatus): boolean => leader !== null && notReady !== NO_LEADER_HEARD;
+
+/** Asks the listed peers, and the voters of the newest configuration that any answer shows. `own` counts as an answer. */
+export async function survey(peering: Peering, clusterId: string, own: ScribeStatus): Promise<Survey> {
+  const met: MetScribe[] = [{ address: own.address, status: own }];
+  const asked = new Set([own.address]);
+  const { others, unknownCount } = peering;
+  for (;;) {
+    const known: readonly Peer[] = [...others, ...votersOf(newestAmong(met)!)];
+    const fresh = known.filter(({ address }) => !asked.has(address) && asked.add(address));
+    if (fresh.length === 0) return { met, silentCount: asked.size - met.length + unknownCount };
+    met.push(...(await peering.statusesAt(fresh, clusterId)));
+  }
+}
+
+/** Returns a message for the operator if no quorum is left even if each silent host has a voter's disk; otherwise null. */
+export function whyLost({ met, silentCount }: Survey): string | null {
+  const configuration = newestAmong(met);
+  if (configuration === null || configuration.index === 0 || met.some(({ status }) => isLed(status))) return null;
+  const isFound = (uuid: string): boolean => met.some(({ status }) => status.storageUuid === uuid);
+  if (failureTolerance(configuration, isFound) + silentCount >= 0) return null;
+  const missing = votersOf(configuration).filter(({ storageUuid }) => !isFound(storageUuid));
+  const lost = missing.filter(({ address }) => met.some((one) => one.address === address));
+  return (
+    `the disks of ${lost.map(({ scribeId }) => scribeId).join(', ')} are lost, and the other scribes cannot form a quorum. ` +
+    'No new cluster is formed, because that would lose writes. Bring a lost disk back, or see docs/operating/lost-quorum.md'
   );
-  const met = isLed ? [] : await peering.statusesAt([...others, ...unlisted], scribe.clusterId);
-  const isEverybody = whyIncomplete === null && others.every((peer) => met.some((one) => one.address === peer.address));
-  const why = isLed ? null : whyLost([{ address: status.address, status }, ...met], isEverybody);
-  scribe.metrics.alarms.update(LOST_QUORUM, why);
 }

@@ -3,13 +3,11 @@
  *
  * An answer from DNS is less reliable than a list that an operator has written. It lacks a pod that is not ready, it
  * has an extra address during a rollout, and two nodes may get different answers at the same moment. The operator
- * therefore also gives the expected number of peers, and an answer is trusted according to its size:
- * - Every answer is good for finding a cluster that exists.
- * - Only an answer with at least the expected number of addresses says who should be a member.
- * - Only an answer with exactly the expected number of addresses may form a new cluster.
+ * therefore also gives the number of voters. Every answer is good for finding a cluster that exists, but only an answer
+ * with exactly that many addresses may form a new cluster.
  */
 import { networkInterfaces } from 'node:os';
-import { MAX_SCRIBES } from '../../core/limits.ts';
+import { MAX_PEERS, MAX_SCRIBES } from '../../core/limits.ts';
 import { splitAddress } from '../../net/address.ts';
 
 /** The most addresses to remember from earlier answers. */
@@ -22,7 +20,6 @@ export class PeerName {
   readonly #resolve: () => Promise<readonly string[]>;
   #addresses: readonly string[] = [];
   #former: readonly string[] = [];
-  #lastComplete: readonly string[] = [];
   /** The number of addresses in the last answer. */
   #size = 0;
   /** Why the last look-up has failed; null if it has succeeded. */
@@ -35,7 +32,7 @@ export class PeerName {
     this.#resolve = resolve;
   }
 
-  /** The sorted addresses of the last successful look-up, at most MAX_SCRIBES. A failed look-up does not clear them. */
+  /** The sorted addresses of the last successful look-up, at most MAX_PEERS. A failed look-up does not clear them. */
   get addresses(): readonly string[] {
     return this.#addresses;
   }
@@ -45,9 +42,14 @@ export class PeerName {
     return this.#former;
   }
 
+  /** True if the last answer had more addresses than `addresses` keeps. */
+  get isCut(): boolean {
+    return this.#size > MAX_PEERS;
+  }
+
   /** Says why `addresses` may lack a peer. Null if the last look-up has given a complete list. */
   get whyIncomplete(): string | null {
-    const isComplete = this.#failure === null && this.#size >= this.count && this.#size <= MAX_SCRIBES;
+    const isComplete = this.#failure === null && this.#size >= this.count && !this.isCut;
     return isComplete ? null : this.whyNotExact;
   }
 
@@ -59,25 +61,15 @@ export class PeerName {
     return `the name ${host} should have ${this.count} addresses, but has ${this.#size}: ${this.#addresses.join(', ')}`;
   }
 
-  /**
-   * Returns the addresses that should be members. The leader removes a member that nobody lists, so an incomplete
-   * answer must drop nobody: the last complete answer and the current `members` are then listed too.
-   */
-  listed(members: readonly string[]): readonly string[] {
-    if (this.whyIncomplete === null) return this.#addresses;
-    return [...new Set([...members, ...this.#lastComplete, ...this.#addresses])];
-  }
-
   /** Looks the name up again. Never rejects. */
   async refresh(): Promise<void> {
     try {
       const found = [...new Set(await this.#resolve())].sort();
-      const kept = found.slice(0, MAX_SCRIBES);
+      const kept = found.slice(0, MAX_PEERS);
       this.#former = [...this.#addresses, ...this.#former].filter((one) => !kept.includes(one)).slice(0, MAX_FORMER);
       this.#addresses = kept;
       this.#size = found.length;
       this.#failure = null;
-      if (this.whyIncomplete === null) this.#lastComplete = kept;
     } catch (error) {
       this.#failure = (error as NodeJS.ErrnoException).code ?? String(error);
     }

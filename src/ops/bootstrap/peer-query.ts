@@ -6,6 +6,8 @@
  * - A blank scribe sends its state, or its reason for refusing the caller's certificate, as one line of JSON.
  * - A formatted scribe with a secret presents a certificate that names its cluster. That is the whole answer.
  * - Any other formatted scribe is asked for its status, over a second connection.
+ *
+ * A voter names its own address in the query. So a blank scribe hears of a cluster that is on none of its lists.
  */
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -18,7 +20,7 @@ import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
 import { nameIn } from '../../net/tls/certified-name.ts';
 import { explainTls, isAboutCertificates } from '../../net/tls/explain.ts';
-import { HEX_128 } from '../../wire/fields.ts';
+import { ADDRESS_PATTERN, HEX_128 } from '../../wire/fields.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import type { Answer, Peer } from './forming.ts';
 
@@ -33,15 +35,20 @@ const ANSWER_MILLIS = 2000;
 const MAX_ANSWER_BYTES = 4096;
 const MAX_CONNECTIONS = 128;
 /** Makes a formatted scribe reply and close the connection, where it would otherwise wait for a request. */
-const PROMPT = 'GET / HTTP/1.0\r\n\r\n';
+const promptOf = (voter: string | undefined): string =>
+  `GET / HTTP/1.0\r\n${voter === undefined ? '' : `Voter: ${voter}\r\n`}\r\n`;
 
 /** A peer's answer. `localHost` is this machine's IP address on the connection. It is absent if no answer came. */
 export type ReceivedAnswer = Answer & { readonly localHost?: string | undefined };
 
-/** Opens a port that answers each query with the current result of `answer`. A blank scribe uses it until formatted. */
+/**
+ * Opens a port that answers each query with the current result of `answer`. A blank scribe uses it until formatted.
+ * `calledBy` gets the address of each caller that claims to be a voter.
+ */
 export const answerPeers = (
   at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log' | 'refused'> & { readonly share?: PortShare | undefined },
   answer: () => Answer,
+  calledBy?: (address: string) => void,
 ): Promise<Port> =>
   openPort({
     ...at,
@@ -49,7 +56,14 @@ export const answerPeers = (
     capacity: MAX_CONNECTIONS,
     hasLoginTimeout: true,
     refusal: (refusal) => `${JSON.stringify({ schema: SCHEMA, refusal })}\n`,
-    connected: (socket) => void socket.resume().end(`${encodeAnswer(answer())}\n`),
+    connected(socket) {
+      // A prompt is written at once. One that arrives in pieces is missed, and the voter soon calls again.
+      socket.once('data', (prompt: Buffer) => {
+        const [, voter = ''] = /^Voter: (.*)\r$/m.exec(prompt.toString('latin1', 0, MAX_ANSWER_BYTES)) ?? [];
+        if (ADDRESS_PATTERN.test(voter)) calledBy?.(voter);
+      });
+      socket.resume().end(`${encodeAnswer(answer())}\n`);
+    },
   });
 
 /**
@@ -57,10 +71,17 @@ export const answerPeers = (
  *
  * A formatted scribe may answer with an id other than `peer.scribeId`. That expected id is derived from the address,
  * but a scribe keeps its original id when it moves to a new address.
+ *
+ * @param voter The caller's own address, if the caller is a voter that wants a blank peer to know of its cluster.
  */
-export async function ask(peer: Peer, security: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
+export async function ask(
+  peer: Peer,
+  security: Security,
+  signal?: AbortSignal,
+  voter?: string,
+): Promise<ReceivedAnswer> {
   if (signal?.aborted) return { ...peer, kind: 'silent', why: 'it was not asked' };
-  const { answer, localHost, mayRun } = await listenTo(peer, security, signal);
+  const { answer, localHost, mayRun } = await listenTo(peer, security, signal, voter);
   const final = answer.kind === 'silent' && mayRun ? await askRunning(peer, security, signal) : answer;
   return { ...final, localHost: final.kind === 'silent' ? undefined : localHost };
 }
@@ -87,7 +108,7 @@ interface Heard {
 }
 
 /** Connects to the peer, and returns what its certificate and its first line say. */
-function listenTo(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<Heard> {
+function listenTo(peer: Peer, { credentials }: Security, signal?: AbortSignal, voter?: string): Promise<Heard> {
   const hasSecret = credentials?.name.clusterId === NO_CLUSTER;
   return new Promise((resolve) => {
     const socket = openStream(peer.address, credentials, false) as Socket;
@@ -103,7 +124,7 @@ function listenTo(peer: Peer, { credentials }: Security, signal?: AbortSignal): 
     const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, giveUp);
     const readLine = (scribeId: string): void => {
       let text = '';
-      if (!hasSecret) socket.write(PROMPT);
+      if (!hasSecret || voter !== undefined) socket.write(promptOf(voter));
       socket.setEncoding('latin1').on('data', (chunk: string) => {
         text += chunk;
         if (!text.startsWith('{')) silent('it is not blank', !hasSecret);

@@ -27,6 +27,8 @@ interface Identified {
 }
 
 interface PeeringOptions {
+  /** The list of peers as the user has given it. */
+  readonly peers: readonly string[];
   /** The scribes in the list of peers, except this server's own scribe. */
   readonly others: readonly Peer[];
   /** The DNS name that stands for all peers, in place of `others`; null for a fixed list. */
@@ -45,6 +47,7 @@ export class Peering {
   readonly name: PeerName | null;
   /** The address of this server's own scribe among the addresses of `name`. Set it as soon as it is known. */
   ownAddress: string | undefined;
+  readonly #peers: readonly string[];
   readonly #others: readonly Peer[];
   readonly secret: Secret | null;
   readonly certificates: IssuedCertificates | undefined;
@@ -54,8 +57,9 @@ export class Peering {
   readonly waiter: PeerWaiter;
   readonly #callers = new Map<string, Promise<Security>>();
 
-  constructor({ others, name, secret, certificates, insecure = false, names, log, signal }: PeeringOptions) {
+  constructor({ peers, others, name, secret, certificates, insecure = false, names, log, signal }: PeeringOptions) {
     this.name = name;
+    this.#peers = peers;
     this.#others = others;
     this.secret = secret;
     this.certificates = certificates;
@@ -70,9 +74,24 @@ export class Peering {
     return this.name?.addresses.filter((address) => address !== this.ownAddress).map(peerAt) ?? this.#others;
   }
 
+  /** The addresses that the options name now. Empty if a DNS name has more addresses than can be followed. */
+  get listed(): readonly string[] {
+    return this.name === null ? this.#peers : this.name.isCut ? [] : this.name.addresses;
+  }
+
   /** Whether the options name other scribes, even if DNS gives none at the moment. */
   get hasOthers(): boolean {
     return this.name !== null || this.#others.length > 0;
+  }
+
+  /** How many voters the options of a scribe declare. */
+  get declaredCount(): number {
+    return this.name?.count ?? this.#others.length + 1;
+  }
+
+  /** How many peers of a scribe are missing from `others`, because the DNS name has too few addresses. */
+  get unknownCount(): number {
+    return Math.max(0, this.declaredCount - this.others.length - 1);
   }
 
   /** Says why `others` may lack a peer; null if the list is complete. */
@@ -100,6 +119,11 @@ export class Peering {
   /** Asks one peer whether it is blank or belongs to a cluster (peer-query.ts). */
   async askOne(peer: Peer, callerClusterId = NO_CLUSTER): Promise<ReceivedAnswer> {
     return await ask(peer, await this.callerIn(callerClusterId), this.waiter.signal);
+  }
+
+  /** Like `askOne`, but also tells a blank peer that a voter runs at `ownAddress`. */
+  async call(peer: Peer, ownAddress: string): Promise<ReceivedAnswer> {
+    return await ask(peer, await this.callerIn(NO_CLUSTER), this.waiter.signal, ownAddress);
   }
 
   /**

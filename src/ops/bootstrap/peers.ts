@@ -37,10 +37,10 @@ function shortId(address: string): string {
  *
  * If the list is invalid, throws BAD_OPTION with a message that names `option`.
  */
-export function peersAt(addresses: readonly string[], option = 'peers'): readonly Peer[] {
+export function peersAt(addresses: readonly string[], option = 'peers', max = MAX_SCRIBES): readonly Peer[] {
   const bad = (why: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${option}: ${why}`);
   const place = (address: string): string => address.replace(/^localhost:/, '127.0.0.1:');
-  if (addresses.length > MAX_SCRIBES) throw bad(`a cluster can have at most ${MAX_SCRIBES} scribes`);
+  if (addresses.length > max) throw bad(`a cluster can have at most ${max} scribes`);
   return addresses.map((address, at) => {
     checkReachable(address, option);
     const others = addresses.toSpliced(at, 1);

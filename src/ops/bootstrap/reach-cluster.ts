@@ -3,7 +3,7 @@
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
-import { MAX_SCRIBES } from '../../core/limits.ts';
+import { MAX_PEERS } from '../../core/limits.ts';
 import { expandNames } from '../../net/name-lookup.ts';
 import { askEach, reasonWithout, refusalAmong, scribesAmong } from '../../net/rpc/status-queries.ts';
 import type { Access, Security } from '../../net/security.ts';
@@ -38,8 +38,8 @@ export async function askForCluster(peers: readonly string[], trust: Secret | Se
       ? await trust.securityOf({ clusterId, role: 'admin', id: 'operator' }, [], silentLogger)
       : trust;
   const asking = await securityIn(NO_CLUSTER);
-  const addresses = (await expandNames(peers)).slice(0, MAX_SCRIBES);
-  const answers = await Promise.all(peersAt(addresses, option).map((peer) => ask(peer, asking)));
+  const addresses = (await expandNames(peers)).slice(0, MAX_PEERS);
+  const answers = await Promise.all(peersAt(addresses, option, MAX_PEERS).map((peer) => ask(peer, asking)));
   if (answers.every(({ kind }) => kind === 'silent')) throw whyNoAnswer(answers);
   const clusterId = clusterAmong(answers);
   if (typeof clusterId !== 'string') throw new ScriptoriumError('UNREACHABLE', clusterId.why);

@@ -13,6 +13,7 @@ import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
 import { retry, throwIfShortage } from '../../base/shortage.ts';
+import { MAX_SCRIBES } from '../../core/limits.ts';
 import type { Index } from '../../core/types.ts';
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
@@ -42,6 +43,13 @@ const SCHEMA = 1;
  * This is long enough, because the servers of a cluster try to reconnect to a missing member at least once a second.
  */
 const QUIET_MILLIS = 1500;
+/**
+ * How long blank peers that could form a cluster first wait for a call from the voters of an existing one. Those voters
+ * call twice a second (discovery.ts). They resolve a DNS name only every 2 s, so they may get its new addresses later.
+ */
+const LISTEN_MILLIS = { list: 1200, name: 4000 };
+const LISTENING =
+  'all peers are blank; before they form a new cluster, they wait in case an existing cluster calls them';
 
 export interface Volume {
   readonly directory: string;
@@ -146,15 +154,31 @@ export async function form(
     const why = `servers of the cluster ${caller} are connecting to this address, so no new cluster is formed: give ${names.peers}, or stop those servers`;
     if (caller !== null) call = { at: systemClock.now(), why };
   };
-  const port = await answerPeers({ ...localVolume.listen, security, refused }, () => answerOf(own, blank, ban));
+  let voters: readonly string[] = [];
+  const calledBy = (address: string): void => {
+    voters = [...new Set([address, ...voters])].slice(0, MAX_SCRIBES);
+  };
+  const port = await answerPeers(
+    { ...localVolume.listen, security, refused },
+    () => answerOf(own, blank, ban),
+    calledBy,
+  );
+  const listenMillis = peering.hasOthers ? LISTEN_MILLIS[peering.name === null ? 'list' : 'name'] : 0;
+  /** Since when the peers could have formed a cluster; null while they cannot. */
+  let completeSince: number | null = null;
   try {
     while (mayBeMissed && systemClock.now() < call.at + QUIET_MILLIS) await waiter.pause(call.why);
     for (;;) {
       const whyNotForm = peering.name?.whyNotExact ?? null;
-      const [listed, unlisted] = await Promise.all([peering.ask(), peering.ask(formerPeers(peering, own, blank))]);
+      const askedAt = systemClock.now();
+      const asked = [peering.others, formerPeers(peering, own, blank), voters.map(peerAt)];
+      const [listed = [], former = [], callers = []] = await Promise.all(asked.map((peers) => peering.ask(peers)));
+      const unlisted = [...former, ...callers.filter(({ kind }) => kind === 'formatted')];
       const step = nextStep(blank, [answerOf(own, blank, ban), ...listed], { whyNotForm, unlisted });
       waiter.signal.throwIfAborted();
+      completeSince = step.kind === 'promise' ? (completeSince ?? askedAt) : null;
       if (step.kind === 'wait') await waiter.pause(step.why);
+      else if (completeSince !== null && askedAt < completeSince + listenMillis) await waiter.pause(LISTENING);
       else if (step.kind === 'promise')
         blank = await store(localVolume, { ...blank, bootstrapPromises: [...blank.bootstrapPromises, step.cluster] });
       else if (step.kind === 'found') {
@@ -165,7 +189,7 @@ export async function form(
         await formatNonVoter(step, scribeId, directory, format);
         return log.warn(
           { clusterId: step.clusterId },
-          'the directory is blank, which is normal for a new host or disk; this scribe will copy the log, and then vote',
+          'the directory is blank, which is normal for a new host or disk; this scribe will copy the log if it is to vote',
         );
       }
     }

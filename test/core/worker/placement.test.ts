@@ -12,7 +12,15 @@ const scribe = (name: string) => ({ scribeId: name, storageUuid: name, address: 
 const a = scribe('a');
 const b = scribe('b');
 const c = scribe('c');
-const spare = scribe('spare');
+const spare = {
+  ...scribe('spare'),
+  peers: null,
+  peerCount: null,
+  isNewcomer: true,
+  progress: 0,
+  runsMillis: 0,
+  canStore: true,
+};
 const C_IS_DEAD: Observation = {
   term: 2,
   configuration: { scribes: [a, b, c] },
@@ -20,11 +28,8 @@ const C_IS_DEAD: Observation = {
   healthy: new Set(['a', 'b']),
   isCommitted: true,
   hasAllWorkerAnswers: true,
-  scribes: [],
-  workerLists: [],
-  newcomers: [],
+  scribes: [spare],
   spareAddresses: [spare.address],
-  spares: [spare],
   zoneOf: () => null,
 };
 
@@ -69,7 +74,7 @@ describe('the replacement of a dead scribe', () => {
 
   test('waits for a minute of healthy scribes, an available spare and stable membership', () => {
     assert.deepEqual(once({ healthy: new Set(['a']) }), [151, 'replace']);
-    assert.deepEqual(once({ spares: [] }), [151, 'replace']);
+    assert.deepEqual(once({ scribes: [] }), [151, 'replace']);
     assert.deepEqual(once({ configuration: { scribes: [a, b, c], outgoing: { scribes: [a, b] } } }), [151, 'replace']);
   });
 
@@ -82,23 +87,24 @@ describe('the replacement of a dead scribe', () => {
 
   test('never uses a spare that has the name of another scribe', () => {
     assert.equal(
-      decidedAt(() => ({ spares: [{ ...spare, scribeId: 'a' }] })),
+      decidedAt(() => ({ scribes: [{ ...spare, scribeId: 'a' }] })),
       null,
     );
   });
 
   test('is undone when the spare fails, unless an operator started the change', () => {
     const configuration = { scribes: [a, b, c], target: { scribes: [a, b, spare] } };
+    const alive = new Set(['a', 'b', 'spare']);
     assert.equal(
-      decidedAt(() => ({ configuration })),
+      decidedAt((progress) => ({ configuration, alive, scribes: [{ ...spare, progress }] })),
       null,
     );
     assert.deepEqual(
-      decidedAt(() => ({ configuration, spares: [] })),
-      [60, 'undo'],
+      decidedAt(() => ({ configuration, scribes: [] })),
+      [30, 'undo'],
     );
     assert.equal(
-      decidedAt(() => ({ configuration, spares: [], spareAddresses: [] })),
+      decidedAt(() => ({ configuration, scribes: [], spareAddresses: [] })),
       null,
     );
   });

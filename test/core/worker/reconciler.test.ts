@@ -1,5 +1,6 @@
 /**
- * Tests how the reconciler makes the members follow the lists of peers. placement.test.ts tests its use of spares.
+ * Tests how the reconciler makes the voters follow the operator's declaration, and which nodes it lets be ready.
+ * placement.test.ts tests when a spare replaces a dead voter.
  *
  * A scribe is a letter, which is also its address. A capital letter is a new disk at the address of the small letter.
  */
@@ -20,8 +21,8 @@ interface Fleet {
   readonly quorums?: Quorums;
   /** The list of each scribe that answers. Null stands for a scribe without a list. */
   readonly lists: Readonly<Record<string, string | null>>;
-  /** The members that the scribes have taken off their lists. */
-  readonly delisted?: string;
+  /** The number of voters that all scribes were given together with a DNS name. */
+  readonly peerCount?: number;
   readonly newcomers?: string;
   readonly unhealthy?: string;
   readonly full?: string;
@@ -36,7 +37,7 @@ interface Fleet {
 }
 
 function observationOf(fleet: Fleet, second: number): Observation {
-  const { voters, target, quorums, lists, delisted = '', newcomers = '', unhealthy = '', full = '' } = fleet;
+  const { voters, target, quorums, lists, newcomers = '', unhealthy = '', full = '' } = fleet;
   const answering = Object.keys(lists);
   return {
     term: 1,
@@ -53,15 +54,13 @@ function observationOf(fleet: Fleet, second: number): Observation {
       ...scribe(name),
       address: fleet.moved?.[name] ?? scribe(name).address,
       peers: list === null ? null : [...list],
-      delisted: [...delisted].filter((member) => list?.includes(member) === false),
+      peerCount: fleet.peerCount ?? null,
+      isNewcomer: newcomers.includes(name),
       progress: fleet.progress ?? 0,
       runsMillis: (second - (fleet.startedAt ?? -1000)) * 1000,
       canStore: !full.includes(name),
     })),
-    workerLists: [],
-    newcomers: scribes(newcomers),
     spareAddresses: [],
-    spares: [],
     zoneOf: (uuid) => fleet.zones?.['abcdefg'.indexOf(uuid.toLowerCase())] ?? null,
     ...fleet.other,
   };
@@ -90,7 +89,8 @@ function stepsOf(fleet: Fleet): string {
   const steps: string[] = [];
   let { voters } = fleet;
   for (let second = 0; second < 600; second++) {
-    const seen = observationOf({ ...fleet, voters }, second);
+    const newcomers = [...(fleet.newcomers ?? '')].filter((name) => !voters.includes(name)).join('');
+    const seen = observationOf({ ...fleet, voters, newcomers }, second);
     const decision = reconciler.observe(seen, second * 1000);
     if (!('change' in decision)) continue;
     steps.push(describeStep(decision));
@@ -115,27 +115,67 @@ function table(
     );
 }
 
+function verdictIn(fleet: Fleet, name: string) {
+  const reconciler = new Reconciler(600_000);
+  for (let second = 0; second < 5; second++) reconciler.observe(observationOf(fleet, second), second * 1000);
+  return reconciler.verdictOn(scribe(name));
+}
+
+/** Returns a function that gives `ready`, or the reason why the node `name` is not ready. */
+const readinessOf = (name: string) => (fleet: Fleet) => {
+  const { isReady, why } = verdictIn(fleet, name);
+  return isReady ? 'ready' : why;
+};
+
 const GROWING: Fleet = { voters: 'abc', lists: all('abcd'), newcomers: 'd' };
 const LOST_DISK: Fleet = { voters: 'abc', lists: all('Abc', 'abc'), newcomers: 'A' };
-const REPLACED_HOST: Fleet = { voters: 'abc', lists: all('bcd'), delisted: 'a', newcomers: 'd' };
-const STOPPED: Fleet = { voters: 'abc', lists: all('ab'), delisted: 'c' };
+const REPLACED_HOST: Fleet = { voters: 'abc', lists: all('bcd'), newcomers: 'd' };
+const SCALED_OUT: Fleet = { voters: 'abc', lists: all('abcdef'), peerCount: 3, newcomers: 'def' };
+const STOPPED: Fleet = { voters: 'abc', lists: all('ab') };
 const STILL_RUNNING: Fleet = { ...STOPPED, lists: { ...all('ab'), c: 'abc' } };
 const SHARD_LAGS = { laggingShards: [{ label: 'billing', voters: [...'abcx'], hasLeader: false }] };
 
-describe('a newcomer', () => {
+describe('R34: a newcomer', () => {
   table({
-    'is added immediately': [GROWING, 'add d at 0'],
-    'is added even if no other node lists it': [{ ...GROWING, lists: { ...all('abc'), d: 'abcd' } }, 'add d at 0'],
-    'is added while a voter that it lists is down': [{ ...GROWING, lists: all('bcd', 'abcd') }, 'add d at 0'],
-    'is not added unless it asks': [{ ...GROWING, newcomers: '' }, 'nothing'],
-    'is not added if the leader cannot reach it': [{ ...GROWING, lists: all('abc') }, /cannot reach it at d/],
+    'is added at once if the voters list it': [GROWING, 'add d at 0'],
+    'is added if a majority of the voters list it': [
+      { ...GROWING, lists: { ...all('abd', 'abcd'), c: 'abc' } },
+      'add d at 0',
+    ],
+    'is added while a listed voter is down': [{ ...GROWING, lists: all('bcd', 'abcd') }, 'add d at 0'],
+    'is added if each list leaves out its own node': [
+      { voters: 'a', lists: { a: 'b', b: 'a' }, newcomers: 'b' },
+      'add b at 0',
+    ],
+    'is not added because of its own list': [{ ...GROWING, lists: { ...all('abc'), d: 'abcd' } }, 'nothing'],
+    'is not added because of the list of one voter': [
+      { ...GROWING, lists: { ...all('ab', 'abc'), ...all('cd', 'abcd') } },
+      'nothing',
+    ],
+    'is not added to a node that has no peers': [
+      { voters: 'a', lists: { a: null, b: 'ab' }, newcomers: 'b' },
+      'nothing',
+    ],
+    'is not added beyond the count of a DNS name': [SCALED_OUT, 'nothing'],
+    'is not added if it waits for a command': [
+      { ...GROWING, lists: { ...GROWING.lists, d: null } },
+      /declare 4 voters, but there are 3/,
+    ],
+    'is not added if it has voted before': [{ ...GROWING, newcomers: '' }, /declare 4 voters, but there are 3/],
     'is not added on a full disk': [{ ...GROWING, full: 'd' }, /its disk is full/],
     'is not added before the last change is committed': [{ ...GROWING, other: { isCommitted: false } }, /committed/],
     'is not added to fixed quorum sizes': [{ ...GROWING, quorums: { commit: 2, vote: 2 } }, /specify the quorums/],
-    'does not displace the running voter whose address it claims': [
-      { ...LOST_DISK, lists: all('abc') },
-      /another scribe answers at a/,
-    ],
+  });
+
+  test('may be added by a command only if the leader would not remove it again', () => {
+    const wouldRemove = (fleet: Fleet): boolean => {
+      const reconciler = new Reconciler(600_000);
+      reconciler.observe(observationOf(fleet, 0), 0);
+      return reconciler.wouldRemove(scribe('d'));
+    };
+    assert.equal(wouldRemove({ voters: 'abc', lists: all('abc') }), true);
+    assert.equal(wouldRemove(GROWING), false);
+    assert.equal(wouldRemove({ voters: 'abc', lists: { a: null, b: null, c: null } }), false);
   });
 });
 
@@ -147,132 +187,66 @@ describe('a blank disk at the address of a voter', () => {
       'replace a A at 0',
     ],
     'replaces the lost disk before another newcomer is added': [
-      { voters: 'abc', lists: all('Abcd', 'abcd'), newcomers: 'dA' },
+      { voters: 'abc', lists: all('dAbc', 'abcd'), newcomers: 'dA' },
       'replace a A at 0',
     ],
     'waits while the disk of the voter answers elsewhere': [
       { ...LOST_DISK, lists: all('Aabc', 'abcx'), moved: { a: 'x' } },
-      /the disk of that voter still answers/,
+      /a is already the address of a/,
     ],
   });
 });
 
-describe('a host that is stopped before its successor starts', () => {
+describe('a silent voter', () => {
   table({
-    'is replaced in one change once no node lists it': [REPLACED_HOST, 'replace a d at 3'],
-    'keeps its place, and its successor waits, while a node lists it': [
+    'is replaced in one change once the voters list another node in its place': [REPLACED_HOST, 'replace a d at 3'],
+    'is replaced by a spare once the DNS name has dropped it': [
+      { ...SCALED_OUT, lists: all('bcdef') },
+      'replace a d at 3',
+    ],
+    'keeps its place while the DNS name has it': [
+      { ...SCALED_OUT, lists: all('bcdef', 'abcdef') },
+      /until it has been dead for 600 s/,
+    ],
+    'keeps its place while half of the running voters list it': [
       { ...REPLACED_HOST, lists: { ...all('bd', 'bcd'), c: 'abc' } },
-      /to replace the silent voter a, but a is still listed by c/,
+      'nothing',
     ],
-    'keeps its place while a worker lists it': [
-      { ...REPLACED_HOST, other: { workerLists: [{ workerId: 'w', peers: [...'abc'] }] } },
-      /still listed by worker w/,
-    ],
-    'keeps its place while the list of a live voter is not known': [
+    'keeps its place while the list of a running voter is not known': [
       { ...REPLACED_HOST, lists: { ...all('bd', 'bcd'), c: null } },
-      /c \(whose list of peers is not known\)/,
+      'nothing',
     ],
-    'keeps its place while a worker has not answered': [
-      { ...REPLACED_HOST, other: { hasAllWorkerAnswers: false } },
-      /a worker has not reported/,
-    ],
-    'keeps its place until the successor comes': [
-      { ...REPLACED_HOST, lists: all('bc', 'bcd'), newcomers: '' },
-      /the lists name a scribe that has not joined yet/,
-    ],
-    'gives up its place after a while if it only raises the quorum': [
-      { voters: 'abcd', lists: all('bcd', 'bcde'), delisted: 'a' },
-      'remove a at 30',
-    ],
-    'is given more time if no node remembers having listed it': [
-      { ...REPLACED_HOST, delisted: '' },
-      'replace a d at 30',
+    'keeps its place until a successor comes': [{ voters: 'abc', lists: all('bc', 'bcd') }, /no listed node has come/],
+    'keeps its place if a short DNS answer lacks it': [
+      { voters: 'abc', lists: all('bc'), peerCount: 3 },
+      /no listed node has come/,
     ],
     'does not count as listed because another member has moved to its address': [
       { voters: 'abc', lists: all('bcd', 'acd'), moved: { b: 'a' }, newcomers: 'd' },
-      'replace a d at 30',
+      'replace a d at 3',
     ],
     'is not replaced by a scribe that makes the zones worse': [{ ...REPLACED_HOST, zones: 'xyzy' }, /without zone y/],
   });
 
-  test('starts its wait again after a sign of life', () => {
-    const unnoted = { voters: 'abcd', lists: all('bcd') };
-    const fleetAt = (second: number) => (second === 20 ? { ...unnoted, lists: { ...all('bcd'), a: 'abcd' } } : unnoted);
-    assert.equal(outcomeOf(fleetAt), 'remove a at 51');
+  test('is replaced by a spare of the DNS name once it has been dead for a long time', () => {
+    assert.equal(
+      outcomeOf({ ...SCALED_OUT, lists: all('bcdef', 'abcdef') }, new Reconciler(100_000)),
+      'replace a d at 100',
+    );
   });
 });
 
-describe('a silent voter that no node has ever listed', () => {
-  table({
-    'stays among an odd number of voters': [
-      { voters: 'abcde', lists: all('abc') },
-      /scribe d, but it stays: .* may only be cut off.*members remove --id d/,
-    ],
-  });
-  table(
-    {
-      'is removed if it only raises the quorum': [{ voters: 'abcd', lists: all('abc') }, 'remove d'],
-      'is removed only until the number of voters is odd': [{ voters: 'abcdefgh', lists: all('abcde') }, 'remove f'],
-    },
-    stepsOf,
-  );
-});
-
-describe('a host that runs until its successor has joined', () => {
-  table(
-    {
-      'stays beside the successor while the others list it': [
-        { ...REPLACED_HOST, lists: { ...all('abc'), d: 'bcd' }, delisted: '' },
-        'add d',
-      ],
-      'is removed when the others have the new list': [
-        { voters: 'abcd', lists: { ...all('bcd'), a: 'abc' }, delisted: 'a' },
-        'remove a',
-      ],
-      'may share its zone with the successor for a time': [
-        { ...REPLACED_HOST, lists: { ...all('abc'), d: 'bcd' }, delisted: '', zones: 'xyzx' },
-        'add d',
-      ],
-      'is not followed by a second dead voter': [
-        { voters: 'abcd', lists: { ...all('bc', 'abc'), d: 'bcd', e: 'cde' }, newcomers: 'e' },
-        '',
-      ],
-    },
-    stepsOf,
-  );
-
-  test('is replaced in one change if the others had the new list first', () => {
-    const lists = { ...all('bc', 'bcd'), a: 'abc' };
-    const fleetAt = (second: number): Fleet =>
-      second < 100 ? { ...REPLACED_HOST, lists, newcomers: '' } : { ...REPLACED_HOST, lists: { ...lists, d: 'bcd' } };
-    assert.equal(outcomeOf(fleetAt), 'replace a d at 100');
-  });
-});
-
-describe('while a voter is silent, a newcomer that lists it', () => {
-  const DIFFER = /the voter at a is silent, and the lists of peers differ/;
+describe('a running voter', () => {
+  const SUCCEEDED: Fleet = { ...REPLACED_HOST, lists: { ...all('bcd'), a: 'abc' } };
 
   table({
-    'is added if all nodes list both': [{ ...GROWING, lists: all('bcd', 'abcd') }, 'add d at 0'],
-    'waits if it was started with the list of the old nodes': [
-      { ...GROWING, lists: { ...all('bc', 'abc'), d: 'abcd' } },
-      DIFFER,
+    'is replaced in one change once the other voters have the new list': [SUCCEEDED, 'replace a d at 3'],
+    'may share its zone with its successor': [{ ...SUCCEEDED, zones: 'xyzx' }, 'replace a d at 3'],
+    'stays while only its successor has the new list': [
+      { ...SUCCEEDED, lists: { ...all('abc'), d: 'bcd' } },
+      'nothing',
     ],
-    'waits if the other nodes list the newcomer in place of that voter': [
-      { ...REPLACED_HOST, lists: { ...all('bc', 'bcd'), d: 'abcd' } },
-      DIFFER,
-    ],
-  });
-});
-
-describe('nodes that each list only themselves', () => {
-  const ALONE = { lists: { a: 'a', b: 'b' }, delisted: 'abc' };
-  const STAYS = /every voter has been taken off some list/;
-
-  table({
-    'remove no running voter': [{ ...ALONE, voters: 'abc', lists: { ...ALONE.lists, c: 'abc' } }, STAYS],
-    'remove no voter that is restarting': [{ ...ALONE, voters: 'abc' }, STAYS],
-    'do not remove each other': [{ ...ALONE, voters: 'ab' }, STAYS],
+    'stays while another voter lacks data': [{ ...SUCCEEDED, unhealthy: 'b' }, /b must first be healthy/],
   });
 });
 
@@ -280,17 +254,28 @@ describe('a shorter list', () => {
   table({
     'removes a stopped voter': [STOPPED, 'remove c at 3'],
     'removes a running voter, whatever that voter lists': [STILL_RUNNING, 'remove c at 3'],
-    'removes no voter that joined after the list was written': [{ ...STILL_RUNNING, delisted: '' }, 'nothing'],
     'removes no voter if only one node has it': [{ ...STOPPED, lists: { a: 'a', ...all('bc', 'abc') } }, 'nothing'],
     'removes no voter if only one node has it, and another is cut off': [
-      { voters: 'abc', lists: { a: 'a', b: 'abc' }, delisted: 'bc' },
-      /scribe b, but it stays: c must first be healthy/,
-    ],
-    'removes no running voter while another voter lacks data': [{ ...STILL_RUNNING, unhealthy: 'b' }, /b must first/],
-    'removes no voter whose list the leader could not read': [
-      { ...STOPPED, lists: { a: 'ab' }, other: { alive: new Set('ab') } },
+      { voters: 'abc', lists: { a: 'a', b: 'abc' } },
       'nothing',
     ],
+    'removes no voter if each node lists only itself': [
+      { voters: 'abc', lists: { a: 'a', b: 'b', c: 'c' } },
+      /keeps its vote/,
+    ],
+    'removes no voter if two nodes list only themselves': [
+      { voters: 'abc', lists: { a: 'a', b: 'b', c: 'abc' } },
+      /do not agree/,
+    ],
+    'removes no voter if only one node has it, and each list leaves out its own node': [
+      { voters: 'abc', lists: { a: 'c', b: 'ac', c: 'ab' } },
+      'nothing',
+    ],
+    'removes stopped voters if each list leaves out its own node': [
+      { voters: 'abcde', lists: { a: 'bc', b: 'ac', c: 'ab' } },
+      'remove d at 3',
+    ],
+    'removes no running voter while another voter lacks data': [{ ...STILL_RUNNING, unhealthy: 'b' }, /b must first/],
     'removes no voter from fixed quorum sizes': [
       { ...STOPPED, quorums: { commit: 2, vote: 2 } },
       /specify the quorums/,
@@ -308,6 +293,77 @@ describe('a shorter list', () => {
     const fleetAt = (second: number) => (second % 3 === 0 ? { ...STOPPED, lists: all('abc') } : STILL_RUNNING);
     assert.doesNotMatch(outcomeOf(fleetAt), /^remove/);
   });
+
+  test('is needed beside a lower count, because only the operator knows which hosts will go', () => {
+    assert.match(outcomeOf({ voters: 'abcde', lists: all('abcde'), peerCount: 3 }), /out of the DNS name/);
+  });
+});
+
+describe('a node without a vote', () => {
+  table(
+    {
+      'is ready as a spare': [SCALED_OUT, 'ready'],
+      'is ready as an extra copy that no voter lists': [{ ...GROWING, lists: all('abcd', 'abc') }, 'ready'],
+      'is not ready while a voter is down': [
+        { ...SCALED_OUT, lists: all('bcdef', 'abcdef') },
+        /not replaced|the voter at a is down/,
+      ],
+      'is not ready beside a single voter': [
+        { voters: 'a', lists: all('ad'), peerCount: 1, newcomers: 'd' },
+        /too few voters/,
+      ],
+      'is not ready while its list lacks a voter': [
+        { ...GROWING, lists: { ...all('abc'), d: 'bcd' } },
+        /give the new list to a, b, c$/,
+      ],
+      'is not ready while it is due to get a vote': [GROWING, /about to give this node a vote/],
+      'is not ready while another node is joining': [
+        { ...SCALED_OUT, target: 'bce', newcomers: 'df' },
+        /changing the members/,
+      ],
+      'is not ready while a shard lags': [{ ...SCALED_OUT, other: SHARD_LAGS }, /the shard billing/],
+      'is told if the leader cannot reach it': [{ ...GROWING, lists: all('abc') }, /cannot reach this node at d/],
+      'is told if its address is mistyped': [{ ...GROWING, lists: all('bcd', 'abc') }, /the voters do not list d/],
+    },
+    readinessOf('d'),
+  );
+
+  test('is told if it claims the address of a running voter', () => {
+    assert.match(readinessOf('A')({ ...LOST_DISK, lists: all('abc') }), /another scribe answers at a/);
+  });
+});
+
+describe('a voter whose list lacks another voter', () => {
+  table(
+    {
+      'is ready while the other voters have yet to get that list': [
+        { voters: 'abc', lists: { a: 'ab', b: 'abc' } },
+        'ready',
+      ],
+      'is ready while the successor of that voter has yet to come': [
+        { voters: 'abc', lists: all('ab', 'abd') },
+        'ready',
+      ],
+      'is ready if its DNS answer is too short': [
+        { voters: 'abc', lists: { ...all('abc'), a: 'a' }, peerCount: 3 },
+        'ready',
+      ],
+      'is ready if it is to leave itself': [{ voters: 'abc', lists: all('abc', 'def'), peerCount: 3 }, 'ready'],
+      'is not ready while that voter is due to be removed': [
+        STILL_RUNNING,
+        /until the leader has replaced or removed it/,
+      ],
+      'is not ready while the listed voters are no quorum': [
+        { voters: 'abc', lists: { ...all('abc'), a: 'a' } },
+        /give the new list to b, c$/,
+      ],
+      'is not ready before the removal is committed': [
+        { voters: 'ab', lists: all('ab'), other: { isCommitted: false } },
+        /changing/,
+      ],
+    },
+    readinessOf('a'),
+  );
 });
 
 describe('several steps', () => {
@@ -319,21 +375,27 @@ describe('several steps', () => {
         'add d, add e',
       ],
       'shrink a cluster from five to three, through an uneven layout of zones': [
-        { voters: 'abcde', lists: { ...all('abc'), d: 'abcd', e: 'abce' }, delisted: 'de', zones: 'xyzxy' },
+        { voters: 'abcde', lists: { ...all('abc'), ...all('de', 'abcde') }, zones: 'xyzxy' },
         'remove d, remove e',
       ],
-      'shrink a cluster to one node': [
-        { voters: 'abc', lists: { a: 'a', b: 'ab', c: 'ac' }, delisted: 'bc' },
-        'remove b, remove c',
-      ],
+      'shrink a cluster to one node': [{ voters: 'abc', lists: all('abc', 'a') }, 'remove b, remove c'],
       'remove a dead voter before a running one': [
-        { voters: 'abcde', lists: { ...all('abc'), d: 'abcd' }, delisted: 'de' },
+        { voters: 'abcde', lists: { ...all('abc'), d: 'abcd' } },
         'remove e, remove d',
       ],
-      'replace two hosts': [
-        { voters: 'abcde', lists: all('cdefg'), delisted: 'ab', newcomers: 'fg' },
-        'replace a f, replace b g',
+      'hand a cluster of one over to another host': [
+        { voters: 'a', lists: all('ab', 'b'), newcomers: 'b' },
+        'add b, remove a',
       ],
+      'switch all hosts of a DNS name': [
+        { ...SCALED_OUT, lists: all('abcdef', 'def') },
+        'replace a d, replace b e, replace c f',
+      ],
+      'replace before they remove': [
+        { voters: 'abcde', lists: all('abcdef', 'abf'), newcomers: 'f' },
+        'replace c f, remove d, remove e',
+      ],
+      'replace two hosts': [{ voters: 'abcde', lists: all('cdefg'), newcomers: 'fg' }, 'replace a f, replace b g'],
     },
     stepsOf,
   );
@@ -394,27 +456,23 @@ describe('a joining scribe', () => {
 
 describe('the verdict on a removed scribe', () => {
   const REMOVED: Fleet = { voters: 'abc', lists: all('abcd') };
-  function verdictIn(fleet: Fleet, name = 'd') {
-    const reconciler = new Reconciler(600_000);
-    reconciler.observe(observationOf(fleet, 0), 0);
-    return reconciler.verdictOn(scribe(name));
-  }
+  const verdictOn = (fleet: Fleet, name = 'd') => verdictIn(fleet, name);
 
-  test('says whether another node lists it', () => {
-    assert.equal(verdictIn(REMOVED).isListed, true);
-    assert.equal(verdictIn({ ...REMOVED, lists: { ...all('abc'), d: 'abcd' } }).isListed, false);
-    assert.equal(verdictIn({ ...REMOVED, lists: all('ab', 'abc') }).isListed, null, 'c may list it');
+  test('says whether the voters list it', () => {
+    assert.equal(verdictOn(REMOVED).isListed, true);
+    assert.equal(verdictOn({ ...REMOVED, lists: { ...all('abc'), d: 'abcd' } }).isListed, false);
+    assert.equal(verdictOn({ ...REMOVED, lists: { a: 'abc', b: 'abcd' } }).isListed, null, 'c may list it');
   });
 
   test('lets it drop its data only if a quorum has the data, and the removal is committed', () => {
-    assert.equal(verdictIn({ ...REMOVED, unhealthy: 'a' }).isDispensable, true);
-    assert.equal(verdictIn({ ...REMOVED, unhealthy: 'ab' }).isDispensable, false);
-    assert.equal(verdictIn({ ...REMOVED, other: { isCommitted: false } }).isDispensable, false);
-    assert.equal(verdictIn(REMOVED, 'c').isDispensable, false, 'c is a member');
+    assert.equal(verdictOn({ ...REMOVED, unhealthy: 'a' }).isDispensable, true);
+    assert.equal(verdictOn({ ...REMOVED, unhealthy: 'ab' }).isDispensable, false);
+    assert.equal(verdictOn({ ...REMOVED, other: { isCommitted: false } }).isDispensable, false);
+    assert.equal(verdictOn(REMOVED, 'c').isDispensable, false, 'c is a member');
   });
 
   test('R36: does not let it drop its data while a shard lags', () => {
-    const { isDispensable, shardLag } = verdictIn({ ...REMOVED, other: SHARD_LAGS });
+    const { isDispensable, shardLag } = verdictOn({ ...REMOVED, other: SHARD_LAGS });
     assert.equal(isDispensable, false);
     assert.match(shardLag!, /the shard billing has not followed/);
   });
@@ -422,7 +480,7 @@ describe('the verdict on a removed scribe', () => {
 
 describe('R36: while a shard lags, the leader', () => {
   table({
-    'keeps a running voter': [{ ...STILL_RUNNING, other: SHARD_LAGS }, /it stays: the shard billing has not followed/],
+    'keeps a running voter': [{ ...STILL_RUNNING, other: SHARD_LAGS }, /because the shard billing has not followed/],
     'removes a voter whose disk is full': [{ ...STILL_RUNNING, full: 'c', other: SHARD_LAGS }, 'remove c at 3'],
     'removes a stopped voter': [{ ...STOPPED, other: SHARD_LAGS }, 'remove c at 3'],
     'replaces a lost disk': [{ ...LOST_DISK, other: SHARD_LAGS }, 'replace a A at 0'],

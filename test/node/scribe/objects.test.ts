@@ -265,6 +265,7 @@ describe('a scribe that has lost its configuration', { concurrency: true }, () =
       damage(rig.pathOf('s0'), Buffer.from(rig.contacts.scribes[2]!), place === 'manifest' ? LABELS : 1);
       const again = await rig.startScribe(0);
       assert.equal(again.status().state, 'unsure');
+      assert.match(`${again.status().notReady}`, /has lost files of this log/);
       const { result } = await (await startWorker()).propose(Buffer.from('three'), CALL_OPTIONS);
       assert.deepEqual([Buffer.from(result).toString(), again.status().state], ['3', 'ok']);
     });

@@ -29,30 +29,23 @@ test('a blank disk keeps the id of its address only if no other disk can have th
   assert.equal(isIdFree(member('a'), [formatted('b')], { scribes }, false), false, 'the list is incomplete');
 });
 
-test('disks count as lost only where new disks have taken their places', () => {
-  const met = (id: string, at: string) => {
-    const isOld = scribes.some(({ scribeId }) => scribeId === id);
-    const configuration = isOld ? { index: 1, scribes } : { index: 0, scribes: [] };
-    const status = { ...member(id, at), configuration, state: isOld ? 'ok' : 'not-member' } as unknown as ScribeStatus;
-    return { address: status.address, status };
+test('a quorum counts as lost only if not even the silent hosts could complete it', () => {
+  /** Each place is a disk and its address. The disks a, b and c are the voters, and a capital letter has a leader. */
+  const lost = (silentCount: number, ...places: string[]) => {
+    const met = places.map(([disk = '', at]) => {
+      const id = disk.toLowerCase();
+      const configuration = 'abc'.includes(id) ? { index: 1, scribes } : { index: 0, scribes: [] };
+      const status = { ...member(id, at), configuration, leader: id === disk ? null : {}, notReady: null };
+      return { address: status.address, status: status as unknown as ScribeStatus };
+    });
+    return whyLost({ met, silentCount }) ?? 'nothing';
   };
-  const lost = (isEverybody: boolean, ...places: string[]) =>
-    whyLost(
-      places.map(([id, at]) => met(id!, at!)),
-      isEverybody,
-    ) ?? 'nothing';
-  assert.match(lost(true, 'aa', 'xb', 'yc'), /^the disks of b, c are lost/);
-  assert.match(lost(true, 'aa', 'xx', 'yy'), /^the disks of b, c are lost/);
-  assert.match(lost(true, 'xa', 'yb', 'zc'), /^the disks of all members are lost/);
-  assert.equal(lost(false, 'xa', 'yb'), 'nothing', 'the silent peer may have its disk');
-  assert.equal(lost(false, 'ab', 'xc'), 'nothing', 'b may have exchanged its address with a');
-  assert.equal(lost(true, 'aa', 'bb', 'xc'), 'nothing', 'a quorum is left');
-});
-
-test('a removed scribe does not count as a new disk that has taken the place of a voter', () => {
-  const configuration = { index: 2, scribes: scribes.slice(0, 1) };
-  const status = { ...scribes[1], configuration, state: 'removed' } as unknown as ScribeStatus;
-  assert.equal(whyLost([{ address: status.address, status }], true), null);
+  assert.match(lost(0, 'aa', 'xb', 'yc'), /^the disks of b, c are lost/);
+  assert.equal(lost(0, 'aa', 'bb', 'xc'), 'nothing', 'a quorum is left');
+  assert.equal(lost(2, 'aa', 'xx', 'yy'), 'nothing', 'the hosts of b and c may only be cut off');
+  assert.equal(lost(1, 'ab', 'xc'), 'nothing', 'b may have exchanged its address with a');
+  assert.equal(lost(0, 'xa', 'yb', 'zc'), 'nothing', 'the voters may be hosts that nobody here knows of');
+  assert.equal(lost(0, 'aa', 'Xb', 'yc'), 'nothing', 'a scribe has a leader');
 });
 
 /** Returns a name of three peers after these answers. Each letter is an address, and null is a failure. */
@@ -62,18 +55,6 @@ async function nameAfter(...answers: readonly (string | null)[]): Promise<PeerNa
   for (next of answers) await name.refresh();
   return name;
 }
-
-test('a DNS answer with too few addresses, or a failure, drops nobody from the list', async () => {
-  for (const answer of ['ab', '', null]) {
-    assert.deepEqual((await nameAfter('abc', answer)).listed([]), [...'abc']);
-    assert.deepEqual((await nameAfter(answer)).listed([...'abc']), [...'abc']);
-  }
-});
-
-test('the list follows a DNS answer with the expected number of addresses, or with more', async () => {
-  assert.deepEqual((await nameAfter('abc', 'dcba')).listed([...'abc']), [...'abcd']);
-  assert.deepEqual((await nameAfter('abc', 'abcd', 'bcd')).listed([...'abcd']), [...'bcd']);
-});
 
 test('a failed look-up keeps the addresses at which to look for peers', async () => {
   assert.deepEqual((await nameAfter('abc', null)).addresses, [...'abc']);

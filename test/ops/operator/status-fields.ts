@@ -20,7 +20,7 @@ const STATS: Readonly<Record<string, string>> = {
   DataBlobsStatus: 'bytes excessBytes held nativeReads repaired spareBytes',
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis
     history host isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects dataBlobs
-    delisted hasWorker peers receivedBytes repaired scribeId snapshot storageUuid tail term workers writeMode written zone
+    hasWorker peerCount peers receivedBytes repaired scribeId snapshot storageUuid tail term workers writeMode written zone
     cluster shard shards`,
   ScrubStats: 'passed repaired',
   SettingsStatus: 'kept override settings',
@@ -31,7 +31,7 @@ const STATS: Readonly<Record<string, string>> = {
   WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
     electionTimeoutMillis engine listing machineSettings
     isIdle shard heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones
-    peers sessions settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
+    sessions settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };
 
 /**

@@ -19,6 +19,8 @@ const RESTART_MILLIS = 1000;
 
 export interface Server<Node> {
   readonly name: string;
+  /** The default is 127.0.0.1. */
+  readonly ip?: string;
   readonly port: number;
   process: Process | null;
   /** Null until it has started. */
@@ -37,7 +39,7 @@ const servers = <Node>(prefix: string, firstPort: number, count: number): Server
     process: null,
     node: null,
   }));
-const addressOf = ({ port }: Server<unknown>): string => `${HOST}:${port}`;
+export const addressOf = ({ ip = HOST, port }: Server<unknown>): string => `${ip}:${port}`;
 
 export class Cluster {
   readonly world: World;

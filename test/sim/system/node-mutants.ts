@@ -6,6 +6,13 @@ const patch = (file: string, find: string, replace: string) => [{ file: `ops/boo
 /** A scribe with a list of peers finds moved scribes by itself. This patch makes it rely on the configuration. */
 const ONLY_OLD_ADDRESSES = { file: 'node/scribe/stall-watch.js', find: '[...this.#met, own]', replace: '[]' };
 
+/** A worker's configuration stops an outdated copy too. This patch leaves that to the scribe's own queries. */
+const NEVER_SUPERSEDED = {
+  file: 'core/scribe/superseded.js',
+  find: 'compareIds(shown.id, newest.id) <= 0',
+  replace: 'true',
+};
+
 export const NODE_MUTANTS: readonly SystemMutant[] = [
   {
     name: 'a blank directory is formatted as its former self',
@@ -27,32 +34,46 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'node/scribe/readiness.js', find: 'if (!isSettled)', replace: 'if (false)' }],
   },
   {
-    name: 'a worker stays in a cluster that most of its peers are not in',
+    name: 'a cluster of one serves although its peers are in another cluster',
     scenario: 'wipedNode',
     caughtBy: 'second-cluster-serves',
     seed: 1,
-    patches: patch('discovery', 'if (majorityId === clusterId)', 'if (true)'),
+    patches: patch('ownership', "answer.kind !== 'blank' && met === undefined", "answer.kind === 'silent'"),
+  },
+  {
+    name: 'a cluster of one serves while its peers are silent',
+    scenario: 'imageOfOnlyVoter',
+    caughtBy: 'second-cluster-serves',
+    seed: 1,
+    patches: patch('ownership', 'mayHaveGrown = hasOthers &&', 'mayHaveGrown = false &&'),
+  },
+  {
+    name: 'an old copy of the only voter goes on although a worker shows it other voters',
+    scenario: 'imageOfOnlyVoter',
+    caughtBy: 'stale-copy-harms-others',
+    seed: 1,
+    patches: [{ file: 'core/scribe/superseded.js', find: 'if (isOnlyVoter &&', replace: 'if (false &&' }],
   },
   {
     name: 'a directory at a new address is not suspected to be a copy',
     scenario: 'grownNode',
     caughtBy: 'copy-votes',
     seed: 1,
-    patches: patch('ownership', 'if (!isHome &&', 'if (false &&'),
+    patches: patch('ownership', 'hasMoved = !isHome &&', 'hasMoved = false &&'),
   },
   {
     name: 'a copy from before the cluster has grown is its only voter',
     scenario: 'grownNode',
     caughtBy: 'copy-votes',
     seed: 1,
-    patches: patch('ownership', 'commitIndex > lastIndex', 'false'),
+    patches: [...patch('ownership', 'commitIndex > formatted.lastIndex', 'commitIndex < 0'), NEVER_SUPERSEDED],
   },
   {
     name: 'a scribe at its old address does not look for a copy of itself',
     scenario: 'movedNodes',
     caughtBy: 'copy-votes',
     seed: 1,
-    patches: patch('ownership', 'status.storageUuid === formatted.storageUuid', 'false'),
+    patches: [...patch('ownership', 'if (twin === undefined)', 'if (true)'), NEVER_SUPERSEDED],
   },
   {
     name: 'a scribe that is behind looks for the others only at their old addresses',
@@ -117,11 +138,11 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     patches: patch('naming', 'if (isIdFree(', 'if (true || isIdFree('),
   },
   {
-    name: 'a newcomer is added beside the dead voter that it was to replace',
+    name: 'a newcomer does not say which nodes still list the dead voter that it is to replace',
     scenario: 'replacedHosts',
     caughtBy: 'mistake-unnoticed',
     seed: 1,
-    patches: [{ file: 'core/worker/reconciler.js', find: 'if (omitted !== undefined)', replace: 'if (false)' }],
+    patches: [{ file: 'core/worker/rollout-gate.js', find: 'if (unlisted !== undefined)', replace: 'if (false)' }],
   },
   {
     name: 'the leader dials a replaced scribe for ever',

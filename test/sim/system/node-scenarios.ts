@@ -1,7 +1,7 @@
 /** Scenarios for nodes that are given only a directory and a list of peers, as `startNode` does. */
 import { demand } from '../violation.ts';
-import type { Worker } from './cluster.ts';
-import { addressOf, Nodes } from './nodes.ts';
+import { addressOf, type Worker } from './cluster.ts';
+import { Nodes } from './nodes.ts';
 import { disturb, PROGRESS } from './stage.ts';
 import { Workload } from './workload.ts';
 import type { World } from './world.ts';
@@ -43,10 +43,7 @@ export async function wipedNode(world: World): Promise<void> {
   cluster.startWorker(a);
   await world.sleep(3000);
   cluster.startAll();
-  await cluster.demandFailure([a], 'WRONG_CLUSTER', 'second-cluster-serves');
-  cluster.kill(a);
-  cluster.startWorker(a);
-  await world.sleep(3000);
+  await world.sleep(5000);
   demand(cluster.serversOf(a)?.worker === null, 'second-cluster-serves', () => `${a.name} has started its worker`);
   cluster.wipe(a);
   await cluster.complete();
@@ -125,6 +122,36 @@ export async function grownNode(world: World): Promise<void> {
   await workload.check();
 }
 
+/** An image from the time when a node was the only voter boots after the cluster has grown. It must harm only itself. */
+export async function imageOfOnlyVoter(world: World): Promise<void> {
+  const { cluster, workload, a, b, c } = begin(world);
+  cluster.startWorker(a, { address: addressOf(a) });
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
+  const image = cluster.copyOf(a);
+  cluster.kill(a);
+  await cluster.complete();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.rest();
+  for (const options of [undefined, { address: addressOf(a) }]) {
+    for (const other of [b, c]) world.network.part(a.name, other.name);
+    cluster.wipe(a, image);
+    cluster.startWorker(a, options);
+    await world.sleep(5000);
+    // Without its peers, the image cannot know of them, and elects a leader of its own.
+    const waits = /does not serve alone/.test(cluster.serversOf(a)?.whyNotReady() ?? '');
+    demand(waits || options !== undefined, 'second-cluster-serves', () => `${a.name} does not wait for its peers`);
+    world.network.heal();
+    await cluster.demandFailure([a], 'WRONG_IDENTITY', 'stale-copy-harms-others');
+    workload.write();
+    await workload.demandWrites(5, 'stale-copy-harms-others');
+    await workload.rest();
+  }
+  cluster.wipe(a);
+  await cluster.complete();
+  await workload.check();
+}
+
 /**
  * A cluster of one grows while the nodes' lists of peers disagree. Each mistake must be reported, and displace no
  * member.
@@ -135,8 +162,8 @@ export async function mislistedNode(world: World): Promise<void> {
     cluster.kill(node);
     cluster.startWorker(node, { address: addressOf(node), peers: peers.map(addressOf) });
   };
-  const demandAlarm = async (role: 'scribe' | 'worker', code: string): Promise<void> => {
-    const isTold = () => cluster.serversOf(a)?.[role]?.summary.alarms.some((one) => one.code === code) === true;
+  const demandAlarm = async (code: string): Promise<void> => {
+    const isTold = () => cluster.serversOf(a)?.scribe?.summary.alarms.some((one) => one.code === code) === true;
     demand(await world.until(30_000, isTold), 'mistake-unnoticed', () => `no ${code}`);
   };
   // Node `a` begins at the address that `c` gets later, and keeps the id that it derived from that address.
@@ -149,12 +176,12 @@ export async function mislistedNode(world: World): Promise<void> {
   workload.write();
   await workload.demandWrites(5, PROGRESS);
   await world.sleep(3000);
-  restart(a, b);
-  await demandAlarm('worker', 'absent-peer');
+  restart(a, b, c);
+  restart(b, a, c);
+  await demandAlarm('absent-peer');
   await workload.demandWrites(5, PROGRESS);
   restart(a);
-  restart(b, a);
-  await demandAlarm('scribe', 'unlisted-member');
+  await demandAlarm('unlisted-member');
 
   cluster.kill(b);
   restart(a);

@@ -2,13 +2,11 @@
 import type { Servers } from '../../../src/embed/servers.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
 import { demand } from '../violation.ts';
-import { Cluster, SNAPSHOT_LOG_BYTES, type Worker } from './cluster.ts';
+import { addressOf, Cluster, SNAPSHOT_LOG_BYTES, type Worker } from './cluster.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
 import { PROGRESS } from './stage.ts';
 import type { World } from './world.ts';
-
-export const addressOf = ({ port }: Worker): string => `127.0.0.1:${port}`;
 
 /** A cluster in which each element of `workers` is a whole node, with a scribe and a worker. */
 export class Nodes extends Cluster {

@@ -4,8 +4,8 @@
  */
 import type { MembershipChange } from '../../../src/core/membership.ts';
 import { demand } from '../violation.ts';
-import type { Worker } from './cluster.ts';
-import { addressOf, Nodes } from './nodes.ts';
+import { addressOf, type Worker } from './cluster.ts';
+import { Nodes } from './nodes.ts';
 import { PROGRESS } from './stage.ts';
 import { Workload } from './workload.ts';
 import type { World } from './world.ts';
@@ -45,6 +45,25 @@ class Site {
   restart(node: Worker, peers: readonly Worker[], more: object = {}): void {
     this.cluster.kill(node);
     this.cluster.startWorker(node, { address: addressOf(node), peers: peers.map(addressOf), ...more });
+  }
+
+  /** Restarts `nodes` one at a time with these peers. */
+  async relist(nodes: readonly Worker[], peers: readonly Worker[]): Promise<void> {
+    for (const node of nodes) {
+      this.restart(node, peers);
+      await this.demandThat(
+        PROGRESS,
+        `${node.name} follows`,
+        () => this.cluster.serversOf(node)?.scribe?.status().leader,
+      );
+    }
+  }
+
+  /** Waits until `node` has a vote, and is ready. */
+  demandVote(node: Worker): Promise<void> {
+    const servers = () => this.cluster.serversOf(node);
+    const votes = () => servers()?.scribe?.status().state === 'ok' && servers()?.whyNotReady() === null;
+    return this.demandThat(PROGRESS, `${node.name} votes`, votes);
   }
 
   configurationOf(node: Worker) {
@@ -90,16 +109,9 @@ export async function replacedHosts(world: World): Promise<void> {
     const staying = [...cluster.workers];
     cluster.workers.push(fresh);
     cluster.startWorker(fresh);
-    await site.demandReason(fresh, /is still listed by/);
+    await site.demandReason(fresh, /give the new list to/);
     demand(site.configurationOf(staying[0]!).scribes.length === 3, 'dead-voter-stays', () => 'there are four voters');
-    for (const node of staying) {
-      site.restart(node, cluster.workers);
-      await site.demandThat(
-        PROGRESS,
-        `${node.name} leads or follows`,
-        () => cluster.serversOf(node)?.scribe?.status().leader,
-      );
-    }
+    await site.relist(staying, cluster.workers);
     await cluster.complete();
     await site.write();
   }
@@ -122,7 +134,7 @@ export async function abandonedNewcomers(world: World): Promise<void> {
   // The first newcomer claims the address of a running node, and the second an address that nobody can reach.
   for (const [number, address, reason] of [
     [1, addressOf(a), /another scribe answers at/],
-    [2, addressOf(site.host(9)), /the leader cannot reach it/],
+    [2, addressOf(site.host(9)), /the leader cannot reach this node/],
   ] as const) {
     const stray = site.host(number);
     site.restart(stray, nodes, { address, listen: addressOf(stray), roles: ['scribe'] });
@@ -132,6 +144,10 @@ export async function abandonedNewcomers(world: World): Promise<void> {
   demand(site.configurationOf(a).index === index, 'change-never-ends', () => 'an unreachable newcomer was admitted');
 
   const member = { scribeId: 'gone', storageUuid: 'f'.repeat(32), address: addressOf(site.host(9)) };
+  site.request(a, { kind: 'add', member });
+  await world.sleep(5000);
+  demand(site.configurationOf(a).index === index, 'more-voters-than-declared', () => 'an unlisted scribe was added');
+  await site.relist(nodes, [...nodes, site.host(9)]);
   const addGone = async (): Promise<void> => {
     site.request(a, { kind: 'add', member });
     await site.demandThat(PROGRESS, 'the change begins', () => site.configurationOf(a).target);
@@ -166,27 +182,22 @@ export async function returningNode(world: World): Promise<void> {
     demand(statusOfC().storageUuid !== storageUuid, 'copy-votes', () => `${c.name} votes with its removed disk`);
     await site.write();
   };
-  const relist = async (peers: readonly Worker[]): Promise<void> => {
-    for (const node of [a, b]) {
-      site.restart(node, peers);
-      await site.demandThat(PROGRESS, `${node.name} follows`, () => cluster.serversOf(node)?.scribe?.status().leader);
-    }
-  };
+  const relist = (peers: readonly Worker[]) => site.relist([a, b], peers);
 
   const first = statusOfC();
   site.request(a, { kind: 'remove', scribeId: first.scribeId });
   await site.demandAlarm([c], 'scribe', 'not-a-member');
-  await site.demandAlarm([a], 'worker', 'absent-peer');
+  await site.demandAlarm([a, b, c], 'worker', 'open-change');
   await demandStaysOut(first.storageUuid);
   site.restart(c, nodes);
   await demandReturn(first.storageUuid);
 
   const second = statusOfC();
   await relist([a, b]);
-  await site.demandReason(c, /no other node lists it/);
+  await site.demandReason(c, /the voters do not list it/);
   // Without its peers, the removed node finds the leader through the members in its log.
   site.restart(c, []);
-  await site.demandReason(c, /no other node lists it/);
+  await site.demandReason(c, /the voters do not list it/);
   site.restart(c, nodes);
   await demandStaysOut(second.storageUuid);
   await relist(nodes);
@@ -195,7 +206,7 @@ export async function returningNode(world: World): Promise<void> {
   // This time the removed node keeps running until the others list it again.
   const third = statusOfC();
   await relist([a, b]);
-  await site.demandReason(c, /no other node lists it/);
+  await site.demandReason(c, /the voters do not list it/);
   await relist(nodes);
   await demandReturn(third.storageUuid);
 
@@ -211,12 +222,13 @@ export async function returningNode(world: World): Promise<void> {
   await site.workload.check();
 }
 
-/** A newcomer that only lists itself dies with a part of the log. Its addition is cancelled, and later it restarts. */
+/** A newcomer dies with a part of the log. Its addition is cancelled, and later it restarts. */
 export async function halfCopiedNewcomer(world: World): Promise<void> {
   const site = new Site(world);
   const { cluster } = site;
   const nodes = await site.form();
   const fresh = site.host(1);
+  await site.relist(nodes, [...nodes, fresh]);
   site.restart(fresh, [...nodes, fresh]);
   const hasEntries = () => (cluster.serversOf(fresh)?.scribe?.status().durableIndex ?? 0) > 0;
   demand(await world.until(60_000, hasEntries, 0.1), PROGRESS, () => `${fresh.name} copies nothing`);
@@ -226,7 +238,7 @@ export async function halfCopiedNewcomer(world: World): Promise<void> {
     return scribes.length === 3 && (outgoing ?? target) === undefined;
   });
   site.restart(fresh, [...nodes, fresh]);
-  await site.demandThat(PROGRESS, `${fresh.name} is ready`, () => cluster.serversOf(fresh)?.whyNotReady() === null);
+  await site.demandVote(fresh);
   await site.workload.check();
 }
 
@@ -238,8 +250,8 @@ export async function rolledBackMajority(world: World): Promise<void> {
   const copies = nodes.map((node) => cluster.copyOf(node));
   const fresh = site.host(1);
   const statusOf = (node: Worker) => cluster.serversOf(node)?.scribe?.status();
-  site.restart(fresh, [...nodes, fresh]);
-  await site.demandThat(PROGRESS, `${fresh.name} is ready`, () => cluster.serversOf(fresh)?.whyNotReady() === null);
+  await site.relist([...nodes, fresh], [...nodes, fresh]);
+  await site.demandVote(fresh);
   await site.write();
   const { storageUuid, tail } = statusOf(fresh)!;
   cluster.kill(fresh);

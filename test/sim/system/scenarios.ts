@@ -15,7 +15,7 @@ import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { changingArchiveWorkers, coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
-import { everyFleetAct, fleetLife } from './fleet-scenarios.ts';
+import { fleetAct, fleetLife } from './fleet-scenarios.ts';
 import { frozenSnapshots } from './frozen-scenario.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
@@ -31,6 +31,7 @@ import {
 import {
   grownNode,
   heldDeploy,
+  imageOfOnlyVoter,
   mislistedNode,
   movedNodes,
   movedWhileGrowing,
@@ -616,6 +617,7 @@ export const SCENARIOS = {
   wipedNode,
   stalledExchange,
   grownNode,
+  imageOfOnlyVoter,
   movedNodes,
   heldDeploy,
   movedWhileGrowing,
@@ -627,6 +629,6 @@ export const SCENARIOS = {
   halfCopiedNewcomer,
   rolledBackMajority,
   fleetLife,
-  everyFleetAct,
+  fleetAct,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

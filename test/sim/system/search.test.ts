@@ -6,8 +6,9 @@ import { SCENARIOS, type ScenarioName } from './scenarios.ts';
 
 /** The scenarios that get more than one seed. They cover the newest code, which is where the faults have been. */
 const SEEDS: Partial<Record<ScenarioName, number>> = {
-  // Forming a cluster, and replacing its hosts. A seed of `fleetLife` may choose a very short life.
-  fleetLife: 5,
+  // Forming a cluster, and replacing its hosts. Twenty seeds of `fleetAct` have every act.
+  fleetAct: 20,
+  fleetLife: 3,
   wipedNode: 2,
   stalledExchange: 2,
   grownNode: 2,

@@ -47,10 +47,13 @@ export class Workload {
   }
 
   /** Resolves with false if the command was not acknowledged. */
-  async propose(client: Client): Promise<boolean> {
+  async propose(client: Client, deadlineMillis?: number): Promise<boolean> {
     const command = ++this.#commands;
     try {
-      const { index, result } = await client.propose(commandOf(command, this.commandBytes));
+      const { index, result } = await client.propose(
+        commandOf(command, this.commandBytes),
+        deadlineMillis === undefined ? {} : { deadlineMillis },
+      );
       this.told.push({ command, index, answer: Buffer.from(result).toString() });
       return true;
     } catch (error) {

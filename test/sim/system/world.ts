@@ -19,6 +19,7 @@ const EVENTS_IN_A_TURN = 256;
 
 export class World {
   readonly schedule = new Schedule();
+  readonly seed: number;
   readonly random: Random;
   readonly shipped: Shipped;
   readonly network: Network;
@@ -46,6 +47,7 @@ export class World {
   #end: (failure: unknown) => void = () => {};
 
   constructor(seed: number, shipped: Shipped) {
+    this.seed = seed;
     this.random = new Random(seed);
     this.shipped = shipped;
     this.network = new Network(this.schedule, this.random.fork());

@@ -30,7 +30,7 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'spares',
     caughtBy: 'change-never-ends',
     seed: 14,
-    patches: without('if (lost)', 'if (false)'),
+    patches: without('seen.declared.isEmpty && !isSpare', 'seen.declared.isEmpty'),
   },
   {
     name: 'leadership goes to a worker that wants it elsewhere',

@@ -38,7 +38,6 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(options.shard !== undefined && options.shard !== 0 && { shard: options.shard }),
     ...(options.zone !== undefined && { zone: options.zone }),
     ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
-    ...(options.listedPeers !== undefined && { peers: options.listedPeers() }),
     ...current?.jobs?.reconciler.status,
     ...describeMachine(machine, current?.host),
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),

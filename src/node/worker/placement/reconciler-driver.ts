@@ -1,9 +1,10 @@
 /**
- * Runs the core's `Reconciler`, which makes the members follow the lists of peers and replaces dead scribes with
+ * Runs the core's `Reconciler`, which makes the voters follow the operator's declaration and replaces dead scribes with
  * spares. While this worker leads, the driver asks the servers for their statuses, passes what it sees to the
  * reconciler, and requests the membership change that the reconciler decides on.
  *
- * The driver polls immediately when a link or the configuration changes, or when a scribe asks to join. Otherwise it
+ * The driver polls immediately when a link or the configuration changes, or when a scribe asks where it stands.
+ * Otherwise it
  * polls every second while something is to be done, and every few seconds while the lists agree with the members.
  * A leader without a list of its own does not poll until a scribe asks it, so a cluster without lists is never polled.
  * A scribe asks such a leader when its list lacks a voter (ops/bootstrap/joining.ts).
@@ -14,8 +15,9 @@
 
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import type { WorkerEffects, WorkerEvent } from '../../../core/effects.ts';
-import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { MAX_PEERS } from '../../../core/limits.ts';
 import { isStable } from '../../../core/membership.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
@@ -24,7 +26,6 @@ import { REPLACE_AFTER_MILLIS } from '../../../core/timing.ts';
 import type { EntryId, ScribeMember, StorageUuid } from '../../../core/types.ts';
 import type { AnsweringScribe, Observation } from '../../../core/worker/observation.ts';
 import { Reconciler } from '../../../core/worker/reconciler.ts';
-import { namesWorker } from '../../../net/address.ts';
 import type { JoinAnswer, JoinRequest } from '../../../net/rpc/ask-to-join.ts';
 import { readBatchAt } from '../../../net/rpc/log-reader.ts';
 import type { FoundScribe, PeerAnswer } from '../../../net/rpc/status-queries.ts';
@@ -40,28 +41,15 @@ import { ChangeRequests } from './change-requests.ts';
  * scribe restarts. `quiet` must be shorter than the gap that the reconciler takes for a pause of the leader.
  */
 const PAUSE_MILLIS = { busy: 1000, quiet: 4000, zones: 10_000 };
-/** A newcomer repeats its request about once a second. It is forgotten after this time without a request. */
-const NEWCOMER_MILLIS = 5000;
-/** How long the answer to a newcomer's first request waits for the newcomer's status. */
+/** A scribe repeats its request every second or two. It is forgotten after this time without a request. */
+const ASKER_MILLIS = 5000;
+/** How long the answer to a scribe's first request waits for that scribe's status. */
 const FIRST_ANSWER_MILLIS = 1000;
-/** The most newcomers that are remembered. */
-const MAX_NEWCOMERS = 2 * MAX_SCRIBES;
 
 const isIntact = ({ state, noSpace, damaged, objects, dataBlobs }: ScribeStatus): boolean =>
   state === 'ok' &&
   !noSpace &&
   damaged.length + objects.damaged.length + objects.missing.length + dataBlobs.damaged + dataBlobs.missing === 0;
-
-const answeringScribe = ({ address, status }: FoundScribe): AnsweringScribe => ({
-  scribeId: status.scribeId,
-  storageUuid: status.storageUuid,
-  address,
-  peers: textsIn(status.peers),
-  delisted: textsIn(status.delisted) ?? [],
-  progress: status.receivedBytes ?? status.durableIndex,
-  runsMillis: status.history.runsMillis,
-  canStore: !status.noSpace && status.state !== 'failed',
-});
 
 export class ReconcilerDriver implements DriverObserver {
   readonly #worker: RunningWorker;
@@ -71,13 +59,14 @@ export class ReconcilerDriver implements DriverObserver {
   readonly #reconciler: Reconciler;
   readonly #requests: ChangeRequests;
   #zones = new Map<StorageUuid, string | null>();
-  readonly #newcomers = new Map<StorageUuid, { readonly member: ScribeMember; readonly askedAt: number }>();
-  /** The addresses on the scribes' lists at the last poll. A member may answer at such an address after a move. */
+  /** The last request of each scribe that has lately asked where it stands. */
+  readonly #askers = new Map<StorageUuid, JoinRequest & { readonly askedAt: number }>();
+  /** The addresses on the members' lists at the last poll. A newcomer or a member that has moved may answer there. */
   #listed: readonly string[] = [];
-  /** True if, at the last poll, there was nothing to do and every scribe listed every voter. */
+  /** True if there was nothing to do at the last poll. */
   #isQuiet = false;
-  /** The term in which the reconciler got its last observation. */
-  #observedTerm = 0;
+  /** The term and the time at which the reconciler got its last observation. */
+  #observed = { term: 0, at: 0 };
   /** The poll that is running, or the last poll. */
   #polling: Promise<void> = Promise.resolve();
   /** The poll that starts when the running poll has ended. All who ask for a poll meanwhile share this poll. */
@@ -110,28 +99,43 @@ export class ReconcilerDriver implements DriverObserver {
   }
 
   /**
-   * Handles a scribe's request to join, and says what the scribe waits for. A scribe that `isNewcomer` is admitted as
-   * soon as the reconciler's rules allow. Any other scribe only gets the answer. Rejects with NOT_LEADER.
+   * Tells a scribe where it stands. Asking gives no scribe a vote: it only makes the leader look at that scribe now.
+   * Rejects with NOT_LEADER.
    */
-  async askToJoin({ member, isNewcomer, committed }: JoinRequest): Promise<JoinAnswer> {
+  async askToJoin(request: JoinRequest): Promise<JoinAnswer> {
+    const { member, isNewcomer, committed } = request;
     const { driver } = this.#worker;
     const { term } = driver.core;
     if (!this.#leads) throw driver.notLeader();
-    // A poll does not wait for an address that was silent at the poll before, as a newcomer's listed address often was.
-    if (isNewcomer && !this.#newcomers.has(member.storageUuid))
+    const isKnown = this.#askers.has(member.storageUuid);
+    // A poll does not wait for an address that was silent at the poll before, as the address of a starting scribe was.
+    if (!isKnown)
       await Promise.race([this.#worker.peers.watchStatus([member.address]).poll(), pause(FIRST_ANSWER_MILLIS)]);
-    if (isNewcomer && (this.#newcomers.size < MAX_NEWCOMERS || this.#newcomers.has(member.storageUuid)))
-      this.#newcomers.set(member.storageUuid, { member, askedAt: systemClock.now() });
-    await this.#poll(true);
-    if (!this.#leads || this.#observedTerm !== term) throw driver.notLeader();
+    if (isKnown || this.#askers.size < MAX_PEERS)
+      this.#askers.set(member.storageUuid, { ...request, askedAt: systemClock.now() });
+    // Spares go on asking for good, so they share an observation.
+    const isRecent = this.#observed.term === term && systemClock.now() - this.#observed.at < PAUSE_MILLIS.busy;
+    if (!isKnown || !isNewcomer || !isRecent) await this.#poll(true);
+    if (!this.#leads || this.#observed.term !== term) throw driver.notLeader();
     const verdict = this.#reconciler.verdictOn(member);
     const { decision } = this.#requests;
-    const isOwnStep = 'change' in decision && 'member' in decision.change;
-    const refusal = isOwnStep ? this.#requests.refusal : null;
+    const admitted = 'change' in decision && 'member' in decision.change ? decision.change.member : null;
+    const refusal = admitted?.storageUuid === member.storageUuid ? this.#requests.refusal : null;
     const commitIndex = driver.core.commit;
     const mayDiscard = !isNewcomer && verdict.isDispensable && verdict.isListed === true;
     const sharesHistory = mayDiscard && committed.index <= commitIndex && (await this.#isInHistory(committed));
     return { ...verdict, why: refusal ?? verdict.why, term, commitIndex, sharesHistory };
+  }
+
+  /** Rejects with CHANGE_REFUSED if the leader would undo a command that adds this scribe. */
+  async checkAddition(member: ScribeMember): Promise<void> {
+    await this.#poll(true);
+    if (!this.#leads || this.#observed.term === 0 || !this.#reconciler.wouldRemove(member)) return;
+    throw new ScriptoriumError(
+      'CHANGE_REFUSED',
+      `the peers of the nodes declare no further voter, so the leader would remove ${member.address} again; ` +
+        'add that address to the peers, or put the scribe in the place of a voter with `members replace`',
+    );
   }
 
   /** Whether the committed log has this entry. The entry's index must be committed. */
@@ -163,10 +167,8 @@ export class ReconcilerDriver implements DriverObserver {
   get #decides(): boolean {
     const { driver, options } = this.#worker;
     const { configuration } = driver.core.configuration;
-    const hasLists = options.listedPeers !== undefined || this.#listed.length > 0;
-    const followsLists = hasLists && configuration.scribes.length > 1;
-    const hasWork = this.#spareAddresses.length + this.#newcomers.size > 0 || !isStable(configuration);
-    return this.#leads && (followsLists || hasWork);
+    const hasLists = (options.listedPeers?.().length ?? 0) + this.#listed.length > 0;
+    return this.#leads && (hasLists || this.#spareAddresses.length > 0 || !isStable(configuration));
   }
 
   /** Starts a poll as soon as no other poll is running, and resolves when that poll has ended. Never rejects. */
@@ -192,10 +194,9 @@ export class ReconcilerDriver implements DriverObserver {
   }
 
   async #reconcile(): Promise<void> {
-    const { members, peers, learners, driver, options } = this.#worker;
-    for (const [uuid, { askedAt }] of this.#newcomers)
-      if (systemClock.now() - askedAt > NEWCOMER_MILLIS || isMember(driver.core.configuration.configuration, uuid))
-        this.#newcomers.delete(uuid);
+    const { members, peers, learners, options } = this.#worker;
+    for (const [uuid, { askedAt }] of this.#askers)
+      if (systemClock.now() - askedAt > ASKER_MILLIS) this.#askers.delete(uuid);
     const decides = this.#decides || (this.#isAsked && this.#leads);
     this.#isAsked = false;
     if (!decides) {
@@ -203,25 +204,24 @@ export class ReconcilerDriver implements DriverObserver {
       if (this.#tracksZones) this.#learnZones(await peers.scribes(members.memberAddresses));
       return;
     }
-    const newcomers = [...this.#newcomers.values()].map(({ member }) => member);
-    const others = [...this.#spareAddresses, ...this.#listed, ...newcomers.map(({ address }) => address)];
-    const askedWorkers = this.#isQuiet && newcomers.length === 0 ? [] : learners();
+    const askers = [...this.#askers.values()].map(({ member }) => member.address);
+    const others = [...this.#spareAddresses, ...this.#listed, ...askers];
+    const askedWorkers = this.#isQuiet ? [] : learners();
     const [scribes, workers] = await Promise.all([
       peers.scribes([...members.memberAddresses, ...(options.listedPeers?.() ?? []), ...others]),
       peers.workers(askedWorkers),
     ]);
     this.#learnZones(scribes);
     if (!this.#leads) return this.#rest();
-    const seen = this.#observe(scribes, workers, newcomers);
+    const seen = this.#observe(scribes, workers);
     const decision = this.#reconciler.observe(seen, systemClock.now());
-    this.#observedTerm = seen.term;
+    this.#observed = { term: seen.term, at: systemClock.now() };
     this.#spares = this.#spareAddresses.map((address) => this.#describe(address, scribes));
     const lists = seen.scribes.flatMap((scribe) =>
       isMember(seen.configuration, scribe.storageUuid) && scribe.peers ? [scribe.peers] : [],
     );
-    const agree = lists.every((list) => seen.configuration.scribes.every(({ address }) => list.includes(address)));
     this.#listed = [...new Set(lists.flat())];
-    this.#isQuiet = decision.kind === 'none' && agree && this.#spareAddresses.length === 0;
+    this.#isQuiet = decision.kind === 'none' && this.#spareAddresses.length === 0;
     this.#requests.carryOut(decision);
   }
 
@@ -249,11 +249,27 @@ export class ReconcilerDriver implements DriverObserver {
     return state === 'joining' || (state === 'not-member' && tail.index === 0) ? 'ready' : 'not blank';
   }
 
-  #observe(
-    scribes: readonly FoundScribe[],
-    workers: readonly PeerAnswer<WorkerStatus>[],
-    newcomers: readonly ScribeMember[],
-  ): Observation {
+  #answerOf({ address, status }: FoundScribe): AnsweringScribe {
+    const { scribeId, storageUuid, peerCount } = status;
+    const isBlank = status.state === 'not-member' && status.tail.index === 0;
+    // Only the scribe knows whether a part of a log, left by a cancelled addition, has ever given it a vote.
+    const hasNeverVoted = isBlank || this.#askers.get(storageUuid)?.isNewcomer === true;
+    const isOwnAddress = status.address === address || this.#spareAddresses.includes(address);
+    const isOutside = !isMember(this.#worker.driver.core.configuration.configuration, storageUuid);
+    return {
+      scribeId,
+      storageUuid,
+      address,
+      peers: textsIn(status.peers),
+      peerCount: Number.isInteger(peerCount) && peerCount! > 0 ? peerCount! : null,
+      isNewcomer: hasNeverVoted && isOwnAddress && isOutside,
+      progress: status.receivedBytes ?? status.durableIndex,
+      runsMillis: status.history.runsMillis,
+      canStore: !status.noSpace && status.state !== 'failed',
+    };
+  }
+
+  #observe(scribes: readonly FoundScribe[], workers: readonly PeerAnswer<WorkerStatus>[]): Observation {
     const { driver, options, learners } = this.#worker;
     const { core } = driver;
     const { id, configuration } = core.configuration;
@@ -267,9 +283,6 @@ export class ReconcilerDriver implements DriverObserver {
       !core.isFenced(storageUuid) &&
       core.durableOn(storageUuid) >= (options.readiness.settledIndex ?? core.commit);
     const members = membersOf(configuration).map(({ storageUuid }) => storageUuid);
-    // A worker that shares its port with a scribe has the list of that scribe.
-    const ownList = options.share === undefined ? [{ workerId: options.workerId, peers: options.listedPeers?.() }] : [];
-    const otherLists = workers.filter(({ address }) => !namesWorker(address)).map(({ status }) => status);
     return {
       term: core.term,
       configuration,
@@ -279,17 +292,9 @@ export class ReconcilerDriver implements DriverObserver {
         statuses.filter((status) => isIntact(status) && keepsUp(status)).map(({ storageUuid }) => storageUuid),
       ),
       hasAllWorkerAnswers: learners().every((address) => workers.some((answer) => answer.address === address)),
-      scribes: scribes.map(answeringScribe),
-      workerLists: [...ownList, ...otherLists].flatMap(({ workerId, peers }) => {
-        const list = textsIn(peers);
-        return list === null ? [] : { workerId, peers: list };
-      }),
+      scribes: scribes.map((found) => this.#answerOf(found)),
       laggingShards: laggingShards(configuration, configuration, shardReportsIn(statuses)),
-      newcomers,
       spareAddresses: this.#spareAddresses,
-      spares: scribes
-        .filter(({ address, status }) => this.#spareAddresses.includes(address) && this.#stateOf(status) === 'ready')
-        .map(({ address, status: { scribeId, storageUuid } }) => ({ scribeId, storageUuid, address })),
       zoneOf: (storageUuid) => this.#zones.get(storageUuid),
     };
   }

@@ -6,7 +6,7 @@
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
-import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
+import { type FollowingScribe, LOST_FILES, type ScribeStatus, type WorkerStatus } from '../../../net/status/status.ts';
 import { isFenced } from '../monitor/cluster-status.ts';
 import { about, type ClusterFacts, foundAt, keyOf, leaderIn, scribesIn, titleOf } from './facts.ts';
 import { alarm } from './kinds.ts';
@@ -88,7 +88,8 @@ export function checkScribes(facts: ClusterFacts): readonly Alarm[] {
     if (state !== 'ok') {
       const isBlank = state === 'not-member' && scribe.tail.index === 0;
       const why = isBlank ? ': its directory is new, and adding it to the cluster requires a quorum of members' : '';
-      return [alarm('idle-scribe', { ...about(scribe), state, message: `its state is ${state}${why}` })];
+      const message = state === 'unsure' ? `it ${LOST_FILES}` : `its state is ${state}${why}`;
+      return [alarm('idle-scribe', { ...about(scribe), state, message })];
     }
     if (isFenced(scribe, leader)) {
       const message = 'its disk has lost entries that it acknowledged';

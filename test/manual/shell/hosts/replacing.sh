@@ -26,7 +26,7 @@ stop c
 start d block operating/replace-a-host 'ADDRESS=d'
 block operating/replace-a-host 'members replace'
 export PEERS=a:7101,b:7101,d:7101
-eventually prints 'absent-peer: .*the voters are .*d:7101.*Remedy: if that peer was replaced' ask status
+eventually prints 'absent-peer: .*the members are .*d:7101.*Remedy: if that peer was replaced' ask status
 for host in a b; do
   stop $host
   serve $host

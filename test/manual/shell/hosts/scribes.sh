@@ -6,6 +6,14 @@ for host in a b c; do
 done
 block operating/rolling-upgrade '--workers'
 
+# A command adds only a scribe that the voters list.
+for host in a b c; do
+  stop $host
+  PEERS=$PEERS,d:7101,e:7101 start $host ask scribe --dir data --advertise $host:7101
+  start $host ask worker --advertise $host:7120
+done
+eventually prints 'failure tolerance: 1' exits 0,5 ask status
+
 start d block operating/zones '--spare '
 start e block operating/zones '--spares'
 block operating/zones 'members add'

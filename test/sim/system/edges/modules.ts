@@ -99,6 +99,15 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       randomBytes,
     }),
     'node:diagnostics_channel': () => ({ channel: () => ({ publish() {}, subscribe() {}, unsubscribe() {} }) }),
+    'node:dns': () => ({
+      promises: {
+        lookup: () =>
+          owner.later(1, () => {
+            const { answers } = world.network;
+            return (answers.get(owner.name) ?? answers.get(null) ?? []).map((address) => ({ address, family: 4 }));
+          }),
+      },
+    }),
     'node:fs': () => world.files.syncCalls(owner),
     'node:fs/promises': () => world.files.asyncCalls(owner),
     'node:net': () => ({ isIP: real('node:net').isIP, isIPv4: real('node:net').isIPv4 }),

@@ -43,6 +43,8 @@ export class Network {
   readonly bytesPerMilliTo = new Map<string, number>();
   /** Addresses that drop every packet, so that an attempt to connect neither succeeds nor fails. */
   readonly silent = new Set<string>();
+  /** The IP addresses that DNS gives for any name, by the name of the process that asks. The key null is the default. */
+  readonly answers = new Map<string | null, readonly string[]>();
   readonly #random: Random;
   readonly #ports = new Map<string, Port>();
   readonly #held = new Map<string, Process>();

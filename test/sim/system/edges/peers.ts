@@ -9,6 +9,7 @@ import { NO_CLUSTER } from '../../../../src/ops/bootstrap/peer-query.ts';
 import type { Process } from './process.ts';
 
 const answers = new WeakMap<Process, () => Answer>();
+const listeners = new WeakMap<Process, ((voter: string) => void) | undefined>();
 const names = new WeakMap<Process, CertifiedName>();
 
 export function secretOf(owner: Process): object {
@@ -33,23 +34,29 @@ export const sharedPorts = {
 
 export function peerQueryOf(owner: Process): object {
   const { network, random } = owner.world;
-  const answerOf = (peer: Peer): Answer => {
+  const answerOf = (peer: Peer, voter: string | undefined): Answer => {
     const asked = network.scribeAt(peer.address);
-    if (asked === null || asked.isCutOff || owner.isCutOff)
+    if (asked === null || asked.isCutOff || asked.isPaused || owner.isCutOff || network.areParted(owner, asked))
       return { ...peer, kind: 'silent', why: 'it did not answer in time' };
+    if (voter !== undefined) listeners.get(asked)?.(voter);
     const { clusterId, id } = names.get(asked)!;
     const told = answers.get(asked)?.();
     return clusterId === NO_CLUSTER ? told! : { ...told, ...peer, scribeId: id, kind: 'formatted', clusterId };
   };
   return {
     NO_CLUSTER,
-    async answerPeers({ host, port }: { readonly host: string; readonly port: number }, answer: () => Answer) {
+    async answerPeers(
+      { host, port }: { readonly host: string; readonly port: number },
+      answer: () => Answer,
+      calledBy?: (voter: string) => void,
+    ) {
       answers.set(owner, answer);
+      listeners.set(owner, calledBy);
       const held = network.hold(owner, `${host}:${port}`);
       return { close: () => held.close().then(() => answers.delete(owner)) };
     },
-    async ask(peer: Peer) {
-      const answer = await owner.later(random.skewed(1, 200), () => answerOf(peer));
+    async ask(peer: Peer, _security: unknown, _signal: unknown, voter?: string) {
+      const answer = await owner.later(random.skewed(1, 200), () => answerOf(peer, voter));
       return await owner.later(random.skewed(1, 200), () => answer);
     },
   };

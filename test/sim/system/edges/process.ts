@@ -81,6 +81,10 @@ export class Process {
     return this.#isAlive && (this.#parent?.isAlive ?? true);
   }
 
+  get isPaused(): boolean {
+    return this.#held !== null;
+  }
+
   /** Returns the time on the monotonic clock. */
   readClock(): number {
     if (this.#parent !== null) this.#workedMillis += THREAD_WORK_MILLIS;
