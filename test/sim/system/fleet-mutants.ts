@@ -50,7 +50,7 @@ export const FLEET_MUTANTS: readonly SystemMutant[] = [
   {
     name: 'blank nodes ignore the voters that call them',
     scenario: 'fleetAct',
-    caughtBy: 'two-sides-acknowledge',
+    caughtBy: 'ready-too-early',
     seed: 2,
     patches: patch('ops/bootstrap/volume', 'voters.map(peerAt)', '[]'),
   },
@@ -58,7 +58,7 @@ export const FLEET_MUTANTS: readonly SystemMutant[] = [
     name: 'a copy passes for a move although its original is still listed',
     scenario: 'fleetAct',
     caughtBy: 'two-sides-acknowledge',
-    seed: 7,
+    seed: 17,
     patches: patch('ops/bootstrap/ownership', '&& !isDeclared &&', '&& false &&'),
   },
   {

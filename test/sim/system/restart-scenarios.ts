@@ -136,7 +136,7 @@ export const RESTART_MUTANTS: readonly SystemMutant[] = [
     name: 'a state with a skipped command serves until it is rebuilt',
     scenario: 'lateSkip',
     caughtBy: 'skipped-command-seen',
-    seed: 1,
+    seed: 36,
     patches: [{ file: 'node/worker/apply/admin-commands.js', find: 'this.#driver.applier.discard();', replace: '' }],
   },
   {
