@@ -51,8 +51,8 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
 
   void Close(const Napi::CallbackInfo&) { view_->reset(); }
 
-  // JavaScript: read(sublog, index, maxBytes, isLastIndex). Resolves with whole batches. The batch that contains
-  // `index` is the last of them if `isLastIndex` is true, and the first otherwise.
+  // JavaScript: read(sublog, index, maxBytes, isLastIndex, isUnstamped). Resolves with whole batches. The batch that
+  // contains `index` is the last of them if `isLastIndex` is true, and the first otherwise.
   Napi::Value Read(const Napi::CallbackInfo& info) {
     const View view = *view_;
     if (view == nullptr) return Rejected(info.Env(), Status(Code::kClosed, "the log was closed"));
@@ -62,6 +62,7 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
     Result<ReadPlan> plan = IsTrue(info[3]) ? PlanThrough(view->index(), view->end(), sublog, index, max_bytes)
                                             : PlanFrom(view->index(), view->end(), sublog, index, max_bytes, false);
     if (!plan.ok()) return Rejected(info.Env(), plan.status());
+    plan.value().is_unstamped = IsTrue(info[4]);
     auto bytes = std::make_shared<std::vector<uint8_t>>(plan.value().bytes);
     return Task::Start(
         info.Env(), [view, bytes, plan = std::move(plan.value())] { return view->Read(plan, bytes->data()); },

@@ -3,6 +3,7 @@
 
 #include <cstring>
 
+#include "format/batch.h"
 #include "recovery/live_recovery.h"
 
 namespace scriptorium {
@@ -35,7 +36,10 @@ Status JournalView::Read(const ReadPlan& plan, uint8_t* to) const {
     const Status kept = CheckSegmentKept(files_, directory_, identity_, options_, recovered_, pieces[0].segment);
     if (!kept.ok()) return kept;
     if (!status.ok()) return status;
-    for (; at < span.end; ++at) to += plan.pieces[at].bytes;
+    for (; at < span.end; ++at) {
+      if (plan.is_unstamped) SetSublog(to, 0);
+      to += plan.pieces[at].bytes;
+    }
   }
   return Status();
 }

@@ -56,7 +56,7 @@ test('verification reports a missing file of a snapshot, and a missing snapshot 
   const { directory, folder, put } = await open();
   await put(50, verificationAt(1));
   const faultsWithLogAfter = async (index: number) =>
-    (await verifyBlobs(directory, folder.clusterId, new Map([[0, index]]))).damaged;
+    (await verifyBlobs(directory, { ...folder, scribeId: 'a' }, new Map([[0, index]]))).damaged;
   assert.deepEqual(await faultsWithLogAfter(50), []);
   assert.deepEqual(await faultsWithLogAfter(60), ['snapshot-at-60']);
   rmSync(folder.pathOf(blobFileName(idAt(50))));

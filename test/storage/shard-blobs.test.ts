@@ -1,6 +1,6 @@
 /** Tests the blobs of several shards on one real disk: their folders, and the kept segments that they share. */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ScriptoriumError } from '../../src/base/errors.ts';
@@ -11,6 +11,7 @@ import { BLOB_BLOCK_BYTES, piecesOf } from '../../src/wire/blob.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 const CLUSTER = 'c1'.repeat(16);
+const OWNER = { clusterId: CLUSTER, scribeId: 'a' };
 const SEGMENT = 5;
 const INDEX_FILE = '0000000000000005.index';
 
@@ -47,21 +48,32 @@ test('shards keep blobs with the same id apart, and verification reads all shard
   assert.deepEqual(readdirSync(join(directory, 'blobs')).sort(), [blobFileName(7), '12']);
   assert.deepEqual(await disk.shards(), [0, 12]);
   writeFileSync(join(directory, 'blobs', '12', blobFileName(7)), 'rot');
-  assert.deepEqual(await verifyBlobs(directory, CLUSTER), { held: 2, damaged: ['12/7'], notFound: 0 });
+  assert.deepEqual(await verifyBlobs(directory, OWNER), { held: 2, damaged: ['12/7'], archived: 0 });
 });
 
 test('verification reports the missing snapshot of a shard whose whole folder is gone', async () => {
-  const { damaged } = await verifyBlobs(temporaryDirectory(), CLUSTER, new Map([[3, 50]]));
+  const { damaged } = await verifyBlobs(temporaryDirectory(), OWNER, new Map([[3, 50]]));
   assert.deepEqual(damaged, ['3/snapshot-at-50']);
 });
 
-test('verification reports an unreadable index file, and counts the data blobs that it cannot find', async () => {
+test('verification reports an unreadable index file', async () => {
   const { directory, shards } = await sharedSegment();
   await shards[0].retain({ index: 60, through: 60, live: [60], open: [] });
   writeFileSync(shards[0].folder.pathOf(INDEX_FILE), 'rot');
-  const { damaged, notFound } = await verifyBlobs(directory, CLUSTER);
+  const { damaged } = await verifyBlobs(directory, OWNER);
   assert.ok(damaged.includes(INDEX_FILE), `${damaged}`);
-  assert.equal(notFound, 1);
+});
+
+test('verification reports a metadata file in which only one of the two copies is damaged', async () => {
+  const { directory, shards } = await sharedSegment();
+  await shards[0].retain({ index: 60, through: 60, live: [], open: [] });
+  const path = shards[0].folder.pathOf('CATALOG');
+  const before = (await verifyBlobs(directory, OWNER)).damaged;
+  writeFileSync(path, readFileSync(path).fill(0, 20, 30));
+  assert.deepEqual(
+    (await verifyBlobs(directory, OWNER)).damaged.filter((name) => !before.includes(name)),
+    ['CATALOG'],
+  );
 });
 
 test('verification finds damage behind a gap in a data blob', async () => {
@@ -72,7 +84,7 @@ test('verification finds damage behind a gap in a data blob', async () => {
   files.addRun({ dataBlob: 60, block: 3, blocks: 1, index: 63, segment: SEGMENT, position: 0 });
   await files.kept.save();
   writeFileSync(disk.kept.pathsOf(SEGMENT)[1], Buffer.alloc(2 * BLOB_BLOCK_BYTES, 'rot'));
-  assert.deepEqual((await verifyBlobs(directory, CLUSTER)).damaged, [60]);
+  assert.deepEqual((await verifyBlobs(directory, OWNER)).damaged, [60]);
 });
 
 for (const moment of ['before', 'after'])
@@ -86,7 +98,7 @@ for (const moment of ['before', 'after'])
     });
     // No catalog calls the data blob dead, as when it has moved to the archive.
     await assert.rejects(deleteAndSweep(shards[0]), /crash/);
-    assert.deepEqual((await verifyBlobs(directory, CLUSTER)).damaged, []);
+    assert.deepEqual((await verifyBlobs(directory, OWNER)).damaged, []);
     const { kept, folder } = await open(restart(), 0);
     await kept.sweep();
     assert.deepEqual([isKept(), existsSync(folder.pathOf(INDEX_FILE))], [false, false]);
@@ -125,7 +137,7 @@ test('verification does not take a data blob for damaged if its segments are del
     rmSync(disk.kept.pathsOf(segment)[1]);
     return verifyHeldBlocks.call(this, id);
   });
-  assert.deepEqual((await verifyBlobs(directory, CLUSTER)).damaged, []);
+  assert.deepEqual((await verifyBlobs(directory, OWNER)).damaged, []);
   assert.deepEqual(segments, []);
 });
 

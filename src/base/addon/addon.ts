@@ -97,7 +97,13 @@ export interface NativeJournal {
 /** A read-only view of a journal that another process may be writing. See native/journal/journal_view.h. */
 export interface NativeView {
   open(directory: string, scribeId: string): Promise<(SublogState & { readonly sublog: number })[]>;
-  read(sublog: number, index: number, maxBytes: number, isLastIndex: boolean): Promise<Uint8Array>;
+  read(
+    sublog: number,
+    index: number,
+    maxBytes: number,
+    isLastIndex: boolean,
+    isUnstamped?: boolean,
+  ): Promise<Uint8Array>;
   close(): void;
 }
 

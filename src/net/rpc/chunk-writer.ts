@@ -280,8 +280,8 @@ export class ChunkWriter {
   }
 
   /**
-   * Reads the index and the new pieces back. A reused piece was read back when it was written, and the scribes scrub it
-   * since then. For such a piece it is enough that the stored index names the same place as the previous index.
+   * Reads the index and the new pieces back. A reused piece was compared with its hash when it was written, and each
+   * scribe reads it again before it records the verification. Here it is enough that the index names the same place.
    */
   async verify(snapshot: Snapshot): Promise<void> {
     const chunks = snapshot.chunked?.chunks ?? [];

@@ -118,6 +118,15 @@ export class BlobFolder {
       if (METADATA.test(name)) await this.#changing.run(1, () => repair(name), signal);
   }
 
+  /** Returns the names of the metadata files in which one copy or both are damaged. */
+  async damagedMetadata(): Promise<string[]> {
+    const damaged: string[] = [];
+    for (const name of await this.names())
+      if (METADATA.test(name) && (await this.#soundCopiesIn(name)).length < 2 && (await this.sizeOf(name)) !== null)
+        damaged.push(name);
+    return damaged;
+  }
+
   /**
    * Creates a new file under a temporary name. If `usesReserve` is true and the reserve exists, the reserve is renamed
    * to become the new file.

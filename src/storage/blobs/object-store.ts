@@ -178,7 +178,7 @@ export class ObjectStore {
       await this.#turn
         .run(1, async () => {
           // Chunks are deleted only in their own turn, so none can vanish between this check and the label's pins.
-          if (!this.#objects.has(object.id)) this.checkChunks(object.snapshot);
+          if (!this.#objects.has(object.id)) this.#checkChunks(object.snapshot);
           await finish(object.id);
           await this.#label(object);
         })
@@ -208,8 +208,19 @@ export class ObjectStore {
     }
   }
 
+  /**
+   * Reads an object and all its chunks from this disk, and notes every damaged blob. Rejects with the first error:
+   * CORRUPT, RANGE_GONE or IO_ERROR.
+   */
+  async readBack({ id, snapshot }: StoredObject): Promise<void> {
+    const errors: unknown[] = [];
+    for (const blob of [id, ...chunksOf(snapshot).map(({ digest }) => digest)])
+      await this.files.verify(blob).catch((error: unknown) => errors.push(error));
+    if (errors.length > 0) throw errors[0];
+  }
+
   /** Throws RANGE_GONE if a chunk of the snapshot is missing or damaged on this disk. */
-  checkChunks(snapshot: Snapshot | null): void {
+  #checkChunks(snapshot: Snapshot | null): void {
     const lacking = chunksOf(snapshot).find((chunk) => !this.hasChunk(chunk));
     if (lacking !== undefined)
       throw new ScriptoriumError(

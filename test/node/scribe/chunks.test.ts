@@ -246,7 +246,7 @@ describe('snapshots in chunks', { concurrency: 3 }, () => {
         await assertHolds(snapshot, STATE);
         await untilRepaired([scribe]);
         await until('both chunks', async () => {
-          const { damaged } = await verifyBlobs(directoryOf(scribe), rig.file.clusterId);
+          const { damaged } = await verifyBlobs(directoryOf(scribe), { ...rig.file, scribeId: `s${scribe}` });
           return damaged.length === 0 || undefined;
         });
       }
@@ -283,13 +283,24 @@ describe('snapshots in chunks', { concurrency: 3 }, () => {
     await assert.rejects(collect(readSnapshot(access, addresses, snapshot)), { code: 'CORRUPT' });
     for (const { snapshot, objects } of nodes.map((node) => node.status()))
       assert.deepEqual([snapshot, objects.damaged.map(({ index }) => index)], [null, [10]]);
-    await assert.rejects(markVerified(access, addresses, 2, snapshot, AT_ONCE), { code: 'RANGE_GONE' });
+    await assert.rejects(markVerified(access, addresses, 2, snapshot, AT_ONCE), { code: 'CORRUPT' });
     {
       using writer = await open();
       assert.equal(writer.previous?.isWhole, false);
     }
     const next = changed(STATE, 1, (number) => number === 64);
     await assertEachHolds((await writeToAll(20, next)).snapshot, next);
+  });
+
+  test('S09: a snapshot that reuses a chunk with unnoticed damage is not marked as verified', async (context) => {
+    const { write, writeToAll, assertEachHolds, pathOf } = await startScribes(context);
+    const { snapshot } = await writeToAll(10, STATE);
+    for (const scribe of ALL) flipIn(pathOf(scribe, digestsOf(snapshot)[1]!), pageOf(70));
+    // The scrubber may have been faster, and the first attempt then writes the chunk anew.
+    const next = await write(20, STATE).catch(({ code }) =>
+      code === 'CORRUPT' ? write(20, STATE) : assert.fail(code),
+    );
+    await assertEachHolds(next.snapshot, STATE);
   });
 
   test('S09: an index that is lost everywhere makes the next snapshot start afresh', async (context) => {
@@ -324,7 +335,7 @@ describe('snapshots in chunks', { concurrency: 3 }, () => {
     rmSync(pathOf(1, digests[2]!));
 
     await context.test('report a damaged chunk and a missing chunk', async () => {
-      assert.deepEqual((await verifyBlobs(directoryOf(0), access.clusterId)).damaged, digests.slice(0, 2));
+      assert.deepEqual((await verifyBlobs(directoryOf(0), { ...access, scribeId: 's0' })).damaged, digests.slice(0, 2));
     });
 
     await context.test('piece a snapshot together from two disks, and copy it as one blob', () =>

@@ -173,7 +173,11 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     rmSync(fileOf(0, 2));
     writeFileSync(fileOf(0, 3), readFileSync(fileOf(0, 4)));
     writeFileSync(`${fileOf(0, 5)}.0.unfinished`, SMALL);
-    assert.deepEqual(await verifyBlobs(pathOf('s0'), cluster.clusterId), { held: 3, damaged: [1, 3], notFound: 0 });
+    assert.deepEqual(await verifyBlobs(pathOf('s0'), { ...cluster, scribeId: 's0' }), {
+      held: 3,
+      damaged: [1, 3],
+      archived: 0,
+    });
     await start(0);
     await shows({ held: 4, repaired: 2, damaged: 0 }, [0]);
     assert.deepEqual(readdirSync(pathOf('s0/blobs')).sort(), [...[1, 2, 3, 4].map(blobFileName), 'RESERVE']);

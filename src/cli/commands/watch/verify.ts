@@ -9,14 +9,14 @@ import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { contactsOfShards, findShards } from '../../../ops/operator/control/shard-contacts.ts';
 import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { type VerifiedBlobs, verifyBlobs } from '../../../ops/operator/offline/offline-data-blobs.ts';
-import type { InspectReport } from '../../../storage/journal-tools.ts';
+import { type InspectReport, planRepair } from '../../../storage/journal-tools.ts';
 import { DURABLE_LOG_OWNER } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath } from '../../options/options.ts';
 import { eachShard, type ShardOutput, someShards } from '../../options/shards.ts';
 import { type ClusterAccess, clusterOptions, isClusterGiven, json, readCluster } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
-import { describeVerdict, inspectJournal } from './inspect.ts';
+import { describeVerdict } from './inspect.ts';
 
 const options = {
   dir: directoryPath({
@@ -29,44 +29,54 @@ const options = {
 
 async function verifyBlobsBeside(directory: string, { identity, logs }: InspectReport): Promise<VerifiedBlobs> {
   // A `DurableLog` has no blobs. It keeps its snapshots in the journal.
-  if (identity === null || identity.scribeId === DURABLE_LOG_OWNER) return { held: 0, damaged: [], notFound: 0 };
+  if (identity === null || identity.scribeId === DURABLE_LOG_OWNER) return { held: 0, damaged: [], archived: 0 };
   const logStarts = new Map(logs.map(({ sublog, logStart }) => [sublog, logStart.index]));
-  return await verifyBlobs(directory, identity.clusterId, logStarts);
+  return await verifyBlobs(directory, identity, logStarts);
 }
 
-function printBlobs({ held, damaged, notFound }: VerifiedBlobs): void {
+function printBlobs({ held, damaged, archived }: VerifiedBlobs): void {
   print(`${held} blobs read; damaged or missing: ${damaged.join(', ') || 'none'}`);
-  if (notFound > 0)
-    print(
-      `${notFound} needed data blobs were not found whole. They may be in the newest part of the log or in the archive. ` +
-        'To see whether they are missing, run `scriptorium check` while the node runs.',
-    );
+  if (archived > 0) print(`${archived} data blobs are only in the archive; \`scriptorium archive verify\` reads them`);
+}
+
+/** A running scribe may have been rewriting a segment's header, so only those count that are still damaged. */
+async function damagedHeadersIn(directory: string, suspects: readonly string[]): Promise<readonly string[]> {
+  if (suspects.length === 0) return [];
+  return (await planRepair(directory)).headers.filter((name) => suspects.includes(name));
 }
 
 /** Checks the journal and the blobs of one scribe, and prints the result. Returns false if it finds a fault. */
 async function verifyDirectory(directory: string, asJson: boolean): Promise<boolean> {
-  const found = await inspectJournal(directory, 0);
+  const found = await planRepair(directory);
+  const headers = await damagedHeadersIn(directory, found.headers);
   const { verdict, report, failure, damage } = found;
   const blobs = await verifyBlobsBeside(directory, found);
-  const hasBlobs = blobs.held + blobs.damaged.length + blobs.notFound > 0;
+  const hasBlobs = blobs.held + blobs.damaged.length + blobs.archived > 0;
   const place = failure?.file === undefined ? {} : { file: failure.file, offset: failure.offset };
+  const hasBadFiles = blobs.damaged.length + headers.length > 0;
+  // The journal has a fault if needed entries are unreadable (`damage`), or if a block's header had to be rebuilt.
+  // `report.damagedBlocks` alone is no fault, because the log may no longer need the unreadable parts of those blocks.
+  const sound = verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && !hasBadFiles;
+  const summary = `${hasBadFiles ? 'NOT sound, see below; the log itself is ' : ''}${describeVerdict(found)}`;
   if (asJson)
     printJson({
+      sound,
       verdict,
       code: failure?.error.code ?? null,
       ...place,
       damage,
       damagedBlocks: report.damagedBlocks,
       rebuiltBlocks: report.rebuiltBlocks,
+      damagedHeaders: headers,
       batches: report.batches,
       blocks: report.blocks,
       ...(hasBlobs && { blobs }),
     });
-  else print(`${directory}: ${describeVerdict(found)} (${report.blocks} blocks, ${report.batches} batches read)`);
+  else print(`${directory}: ${summary} (${report.blocks} blocks, ${report.batches} batches read)`);
   if (!asJson && hasBlobs) printBlobs(blobs);
-  // The journal has a fault if needed entries are unreadable (`damage`), or if a block's header had to be rebuilt.
-  // `report.damagedBlocks` alone is no fault, because the log may no longer need the unreadable parts of those blocks.
-  return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && blobs.damaged.length === 0;
+  if (!asJson && headers.length > 0)
+    print(`one of the two headers is damaged in ${headers.join(', ')}; \`scriptorium repair --apply\` rewrites it`);
+  return sound;
 }
 
 /** Compares the committed logs of all scribes, in every shard or in those that `--shard` names. Returns the exit code. */

@@ -29,7 +29,7 @@ export class IncomingChunks {
 
   /**
    * Pins chunks that the worker wants to reuse, and resolves with whether this disk has each of them undamaged. The
-   * content is not read, because that would cost as much as a whole snapshot. Finding damage is the scrubber's job.
+   * content is read only later, when the new snapshot is marked as verified (service.ts).
    */
   async pin(chunks: readonly Chunk[]): Promise<readonly boolean[]> {
     this.#pin(chunks);

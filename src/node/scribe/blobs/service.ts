@@ -248,15 +248,18 @@ export class BlobService {
     if (this.#heldIndex !== null) this.#store.options.holds.reads(this, this.#heldIndex);
   }
 
+  /**
+   * A verification lets this scribe drop the log and older snapshots. But the worker has read each piece from only one
+   * scribe, and has not read the chunks that it has reused. So this scribe first reads all of its own copy.
+   */
   async #markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const object = this.#store.labels.find(id);
     if (object === undefined) this.#store.missed();
+    else await this.#store.labels.readBack(object);
     // Of two verifications, the later one wins. The new one must win even if the worker's clock is behind, so give it a
     // time after that of the stored verification.
     const verifiedMillis = Math.max(verification.verifiedMillis, (object?.verification?.verifiedMillis ?? -1) + 1);
     await this.#store.keeper.markVerified(id, { ...verification, verifiedMillis });
-    // A chunk may have been found damaged since the upload. This scribe must then not count towards the quorum.
-    this.#store.labels.checkChunks(object?.snapshot ?? null);
   }
 
   /** Lists all bundles and all verified snapshots. Unverified snapshots are left out. */

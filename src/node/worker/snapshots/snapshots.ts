@@ -20,6 +20,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import { isOrderlyClose } from '../../../net/links/transport/close-codes.ts';
+import { isCorrupt } from '../../../net/rpc/blobs.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { connectTo, type PeerAnswer } from '../../../net/rpc/status-queries.ts';
 import type { SnapshotsStatus, WorkerStatus } from '../../../net/status/status.ts';
@@ -254,12 +255,15 @@ export class Snapshots {
     this.#guard.checkMaySnapshot(); // outside the `try`: this refusal does not count as a failed snapshot
     try {
       this.#check();
-      const snapshot = await SnapshotStorage.marking(this.#worker, async (storage) => {
-        const verified = await attempt(storage);
-        this.#guard.checkMaySnapshot(); // check again: the snapshot may include entries applied since the first check
-        if (storage.isDeniedChunks) this.#unchunkedIndex = verified.id.index;
-        return verified;
-      });
+      const take = (): Promise<Snapshot> =>
+        SnapshotStorage.marking(this.#worker, async (storage) => {
+          const verified = await attempt(storage);
+          this.#guard.checkMaySnapshot(); // check again: the snapshot may include entries applied since the first check
+          if (storage.isDeniedChunks) this.#unchunkedIndex = verified.id.index;
+          return verified;
+        });
+      // The scribes may have found damage in what the snapshot has reused. They now know, and it is written anew.
+      const snapshot = await take().catch((error: unknown) => (isCorrupt(error) ? take() : Promise.reject(error)));
       this.#failed = null;
       return snapshot;
     } catch (error) {

@@ -4,13 +4,16 @@
  * faulty scribe.
  *
  * Scribes drop their oldest entries after a snapshot. So the comparison starts after the newest entry that any scribe
- * has dropped. The code calls that entry `start`.
+ * has dropped. The code calls that entry `start`. Older entries are only read, which makes their scribe check them.
+ *
+ * A scribe that finds damage during a read fetches a good copy, and may then deliver the right bytes. So the scribes'
+ * statuses from before and after the comparison count too.
  */
 
-import { isScriptoriumError } from '../../../base/errors.ts';
+import { type ErrorCode, isScriptoriumError } from '../../../base/errors.ts';
 import { quorumsOf } from '../../../core/quorum.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN, type Voters } from '../../../core/types.ts';
-import { readScribeLog } from '../../../net/rpc/log-reader.ts';
+import { type LogReaderOptions, readScribeLog } from '../../../net/rpc/log-reader.ts';
 import { askEach, scribeIn } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
@@ -23,9 +26,10 @@ interface ComparedScribe {
   /**
    * - `behind`: the log lacks recent entries, which may be normal.
    * - `differs`: the log contradicts most other logs, which is a fault.
+   * - `damaged`: the scribe has entries or blobs that it cannot read, or has repaired some during the comparison.
    * - `refuses`: the scribe has refused the request.
    */
-  readonly state: 'equal' | 'behind' | 'differs' | 'unreachable' | 'refuses';
+  readonly state: 'equal' | 'behind' | 'differs' | 'damaged' | 'unreachable' | 'refuses';
   /** Up to this index, the log of this scribe equals the logs of most scribes. 0 if nothing was compared. */
   readonly through: number;
 }
@@ -35,7 +39,10 @@ export interface ComparedLogs {
   readonly droppedIndex: number;
   readonly commitIndex: number;
   readonly scribes: readonly ComparedScribe[];
-  /** True if no log contradicts another and a commit quorum holds all committed entries. Other logs may be shorter. */
+  /**
+   * True if no log is damaged or contradicts another, and a commit quorum holds all committed entries. Other logs may be
+   * shorter.
+   */
   readonly sound: boolean;
 }
 
@@ -48,6 +55,16 @@ interface Reading {
   next: Batch | null;
 }
 
+/**
+ * The state of a scribe whose log cannot be read, by the error's code. BEYOND_TAIL means that the log does not have the
+ * entry `start`. The log does reach that index, as `stateAt` has checked, so it must have a different entry there.
+ */
+const STATE_AFTER: Partial<Record<ErrorCode, ComparedScribe['state']>> = {
+  UNREACHABLE: 'unreachable',
+  BEYOND_TAIL: 'differs',
+  CORRUPT: 'damaged',
+};
+
 /** Reads the scribe's next batch into `reading.next`. If there is none, it sets the scribe's final state. */
 async function advance(reading: Reading, commitIndex: number): Promise<void> {
   try {
@@ -55,13 +72,27 @@ async function advance(reading: Reading, commitIndex: number): Promise<void> {
     reading.next = value !== undefined && value.firstIndex <= commitIndex ? value : null;
     if (reading.next === null) reading.state = reading.through >= commitIndex ? 'equal' : 'behind';
   } catch (error) {
-    if (!isScriptoriumError(error) || (error.code !== 'UNREACHABLE' && error.code !== 'BEYOND_TAIL')) throw error;
+    const state = isScriptoriumError(error) ? STATE_AFTER[error.code] : undefined;
+    if (state === undefined) throw error;
     reading.next = null;
-    // BEYOND_TAIL means that the log does not have the entry `start`. The log does reach that index, as `stateAt` has
-    // checked, so it must have a different entry there.
-    reading.state = error.code === 'UNREACHABLE' ? 'unreachable' : 'differs';
+    reading.state = state;
   }
 }
+
+/** Yields the batches of one scribe after `start`, having read all that the scribe keeps before that entry. */
+async function* readAfter(options: LogReaderOptions, own: EntryId, start: EntryId): AsyncGenerator<Batch, void> {
+  if (own.index < start.index)
+    for await (const batch of readScribeLog({ ...options, after: own })) if (lastIndex(batch) >= start.index) break;
+  yield* readScribeLog({ ...options, after: start });
+}
+
+const repairsOf = ({ repaired, objects, dataBlobs }: ScribeStatus): number =>
+  repaired + objects.repaired + dataBlobs.repaired;
+
+const showsDamage = (before: ScribeStatus | null, after: ScribeStatus | null): boolean =>
+  after !== null &&
+  (after.damaged.length + after.objects.damaged.length + after.dataBlobs.damaged > 0 ||
+    repairsOf(after) > repairsOf(before ?? after));
 
 const sameBytes = (left: Batch, right: Batch): boolean => Buffer.compare(left.bytes, right.bytes) === 0;
 
@@ -108,7 +139,7 @@ async function compareOnce(access: Access, voters: Voters): Promise<ComparedLogs
   const readings = addresses.map((address, position): Reading => {
     const status = statuses[position] ?? null;
     const state = asked[position]?.refusal === null ? stateAt(start, status) : 'refuses';
-    const batches = readScribeLog({ ...access, address, after: start });
+    const batches = readAfter({ ...access, address }, status?.logStart ?? start, start);
     return { address, batches, state, through: state === 'equal' ? start.index : 0, next: null };
   });
   try {
@@ -120,9 +151,14 @@ async function compareOnce(access: Access, voters: Voters): Promise<ComparedLogs
     // Close the connections to scribes whose logs were not read to the end. The other connections are closed already.
     await Promise.all(readings.map(({ batches }) => batches.return()));
   }
-  const scribes = readings.map(({ address, state, through }) => ({ address, state, through }));
+  const later = (await askEach(addresses, access)).map(scribeIn);
+  const scribes = readings.map(({ address, state, through }, at): ComparedScribe => {
+    const isDamaged = state !== 'differs' && showsDamage(statuses[at] ?? null, later[at] ?? null);
+    return { address, state: isDamaged ? 'damaged' : state, through };
+  });
   const complete = scribes.filter(({ state }) => state === 'equal').length;
-  const sound = complete >= quorumsOf(voters).commit && scribes.every(({ state }) => state !== 'differs');
+  const hasFault = scribes.some(({ state }) => state === 'differs' || state === 'damaged');
+  const sound = complete >= quorumsOf(voters).commit && !hasFault;
   return { droppedIndex: start.index, commitIndex, scribes, sound };
 }
 

@@ -6,21 +6,20 @@ import { isScriptoriumError } from '../../../base/errors.ts';
 import { BlobDisk, BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { inspectDirectory } from '../../../storage/journal-tools.ts';
+import type { JournalIdentity } from '../../../storage/journal-types.ts';
 import type { BlobId } from '../../../wire/blob.ts';
+import { type LoggedBlobs, readLoggedBlobs } from './logged-blobs.ts';
 
 export interface VerifiedBlobs {
   /** The number of blobs that were read. */
   held: number;
   /**
-   * What is damaged or missing: the id of a blob, the name of an index file, or `snapshot-at-N` for the snapshot that
+   * What is damaged or missing: the id of a blob, the name of a metadata file, or `snapshot-at-N` for the snapshot that
    * replaces the log up to entry N. In a shard S other than 0, the name begins with `S/`.
    */
   damaged: BlobId[];
-  /**
-   * The number of needed data blobs that were not found, or only with gaps. That need not be a fault. Their blocks may
-   * be in the newest part of the log, which has no index file yet, or they may have moved to the archive.
-   */
-  notFound: number;
+  /** The number of needed data blobs that were not read, because only the archive has them. */
+  archived: number;
 }
 
 /**
@@ -30,7 +29,7 @@ export interface VerifiedBlobs {
  */
 export async function verifyBlobs(
   directory: string,
-  clusterId: string,
+  { clusterId, scribeId }: Pick<JournalIdentity, 'clusterId' | 'scribeId'>,
   logStarts: ReadonlyMap<number, number> = new Map(),
 ): Promise<VerifiedBlobs> {
   // A shard that has a log but no folder must be checked too, because it may have lost its snapshot with the folder.
@@ -38,16 +37,17 @@ export async function verifyBlobs(
   const results = new Map<number, VerifiedBlobs>();
   for (const shard of shards) {
     const open = async (): Promise<ObjectStore> => ObjectStore.open(await BlobFiles.open(directory, clusterId, shard));
-    results.set(shard, await verifyShard(open, logStarts.get(shard) ?? 0));
+    const readLog = (): Promise<LoggedBlobs | null> => readLoggedBlobs(directory, scribeId, shard);
+    results.set(shard, await verifyShard(open, readLog, logStarts.get(shard) ?? 0));
   }
   const faulty = [...results].flatMap(([shard, { damaged }]) => (shard !== 0 && damaged.length > 0 ? shard : []));
   for (const shard of await deletedAmong(directory, faulty)) results.delete(shard);
 
-  const all: VerifiedBlobs = { held: 0, damaged: [], notFound: 0 };
-  for (const [shard, { held, damaged, notFound }] of results) {
+  const all: VerifiedBlobs = { held: 0, damaged: [], archived: 0 };
+  for (const [shard, { held, damaged, archived }] of results) {
     all.held += held;
     all.damaged.push(...damaged.map((id) => (shard === 0 ? id : `${shard}/${id}`)));
-    all.notFound += notFound;
+    all.archived += archived;
   }
   return all;
 }
@@ -63,7 +63,11 @@ async function deletedAmong(directory: string, shards: readonly number[]): Promi
   return verdict === 'refused' ? [] : shards.filter((shard) => !logs.some(({ sublog }) => sublog === shard));
 }
 
-async function verifyShard(open: () => Promise<ObjectStore>, logStart: number): Promise<VerifiedBlobs> {
+async function verifyShard(
+  open: () => Promise<ObjectStore>,
+  readLog: () => Promise<LoggedBlobs | null>,
+  logStart: number,
+): Promise<VerifiedBlobs> {
   const before = await open();
   const suspects = await damagedAmong(before.files, before.files.ids);
   // A running scribe may have added, deleted or moved a file during the check, which can make a blob look damaged or
@@ -76,15 +80,36 @@ async function verifyShard(open: () => Promise<ObjectStore>, logStart: number): 
   const damaged = failedAgain.filter((id) => hasStayed(id, now.files, after.files));
   const wereLost = lostIn(before, logStart);
   const lost = lostIn(now, logStart).filter((name) => wereLost.includes(name));
-  return {
-    held: before.files.ids.length,
-    // `now.unknown` lists the snapshots and bundles whose label (metadata file) is damaged.
-    damaged: [...damaged, ...lost, ...now.unknown],
-    notFound: now.files.catalog.live.filter((id) => {
-      const copy = now.files.find(id);
-      return copy === undefined || !(copy.isWhole || copy.isDamaged);
-    }).length,
-  };
+  const { missing, archived } = await absentDataBlobs(now, open, readLog);
+  const metadata = await now.files.folder.damagedMetadata();
+  // `now.unknown` lists the snapshots and bundles whose label cannot be used, for example since it is another cluster's.
+  const labels = [...now.unknown].map((id) => `${id}.label`);
+  const faults = new Set([...damaged, ...lost, ...missing, ...metadata, ...labels]);
+  return { held: before.files.ids.length, damaged: [...faults], archived };
+}
+
+/** Returns the data blobs that the catalog calls needed, and that are absent or have a gap. */
+const incompleteIn = ({ files }: ObjectStore): number[] =>
+  files.catalog.live.filter((id) => !(files.find(id)?.isWhole || files.find(id)?.isDamaged));
+
+/** Sorts the data blobs that are incomplete in `found` into those that the archive has, and those that are missing. */
+async function absentDataBlobs(
+  found: ObjectStore,
+  open: () => Promise<ObjectStore>,
+  readLog: () => Promise<LoggedBlobs | null>,
+): Promise<{ missing: number[]; archived: number }> {
+  const suspects = new Set(incompleteIn(found));
+  if (suspects.size === 0) return { missing: [], archived: 0 };
+  const logged = await readLog();
+  if (logged === null) return { missing: [], archived: 0 }; // the check of the journal reports that fault
+  const { runs, coldThrough } = logged;
+  // A running scribe saves the places of values before it drops their entries. So the folder is read after the log.
+  const store = await open();
+  for (const run of runs) store.files.addRun(run);
+  const marks = store.verified.map(({ snapshot }) => snapshot.configuration.configuration.coldThrough ?? 0);
+  const absent = incompleteIn(store).filter((id) => suspects.has(id));
+  const missing = absent.filter((id) => id > Math.max(coldThrough, ...marks));
+  return { missing, archived: absent.length - missing.length };
 }
 
 /** True if `later` still lists every file in which `earlier` has found a part of the blob. */

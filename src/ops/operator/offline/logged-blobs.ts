@@ -1,0 +1,58 @@
+/**
+ * A data blob that a scribe's folder lacks need not be lost. Its newest blocks may still lie in the log, and a cold data
+ * blob may have moved to the archive. Only the log tells these cases from a loss. This file reads it for that purpose,
+ * without a lock, so the scribe may be running.
+ */
+import { resolve } from 'node:path';
+import { addon } from '../../../base/addon/addon.ts';
+import { lastIndex } from '../../../core/types.ts';
+import type { Run } from '../../../storage/blobs/kept-segments.ts';
+import { codeOf } from '../../../storage/file-errors.ts';
+import { translateErrorsAsync } from '../../../storage/journal-errors.ts';
+import { decodeBatches } from '../../../wire/batch/batch.ts';
+import { blocksIn } from '../../../wire/blob.ts';
+
+const READ_BYTES = 4 * 1024 * 1024;
+const ATTEMPTS = 5;
+
+export interface LoggedBlobs {
+  /** The parts of data blobs that lie in the log. Their places on the disk are left out, so they cannot be read. */
+  readonly runs: readonly Run[];
+  /** The highest id of a cold data blob that a configuration in the log names, or 0. */
+  readonly coldThrough: number;
+}
+
+/**
+ * Reads one shard's log. Resolves with null if the log is damaged. Rejects with RANGE_GONE if a running scribe drops
+ * entries during every attempt.
+ */
+export async function readLoggedBlobs(directory: string, scribeId: string, shard: number): Promise<LoggedBlobs | null> {
+  for (let attempt = 1; ; attempt++)
+    try {
+      return await readOnce(directory, scribeId, shard);
+    } catch (error) {
+      if (['CORRUPT', 'UNCERTAIN_TAIL', 'NOT_FORMATTED'].includes(codeOf(error))) return null;
+      if (codeOf(error) !== 'RANGE_GONE' || attempt === ATTEMPTS) throw error;
+    }
+}
+
+function readOnce(directory: string, scribeId: string, shard: number): Promise<LoggedBlobs> {
+  const view = new (addon().NativeView)();
+  const read = async (): Promise<LoggedBlobs> => {
+    const log = (await view.open(resolve(directory), scribeId)).find(({ sublog }) => sublog === shard);
+    const runs: Run[] = [];
+    let coldThrough = 0;
+    for (let next = (log?.logStart.index ?? 0) + 1; next <= (log?.tail.index ?? 0); )
+      for (const batch of decodeBatches(await view.read(shard, next, READ_BYTES, false, true))) {
+        const { kind, place, configuration, firstIndex: index } = batch;
+        coldThrough = Math.max(coldThrough, configuration?.coldThrough ?? 0);
+        if (kind === 'outOfLineValue' && place !== undefined && place.length > 0) {
+          const blocks = { block: blocksIn(place.offset), blocks: blocksIn(place.length) };
+          runs.push({ dataBlob: place.dataBlob, ...blocks, index, segment: 0, position: 0 });
+        }
+        next = lastIndex(batch) + 1;
+      }
+    return { runs, coldThrough };
+  };
+  return translateErrorsAsync(read).finally(() => view.close());
+}
