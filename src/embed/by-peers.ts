@@ -80,6 +80,8 @@ export interface WorkerPlace extends Place {
   readonly workerId: string;
   readonly clusterId: string;
   readonly scribes: readonly string[];
+  /** The scribe's directory, if the process has a scribe. */
+  readonly directory?: string | undefined;
 }
 
 /** The directory of the scribe, and the caller's function that starts the scribe. */
@@ -556,20 +558,12 @@ export class Servers {
     this.#proceed();
     const scribes = this.#scribes;
     if (machines !== undefined) this.#port ??= await openSharedPort(listen, 'worker');
-    const worker = await start({
-      ...listen,
-      listedPeers: this.#listedPeers,
-      share: this.#port?.worker,
-      advertise: this.address,
-      tls,
-      workerId: id,
-      clusterId,
-      scribes,
-    });
+    const directory = this.#plan.scribe?.directory;
+    const place = { ...listen, advertise: this.address, workerId: id, clusterId, scribes, directory };
+    const worker = await start({ ...place, listedPeers: this.#listedPeers, share: this.#port?.worker, tls });
     this.worker = worker;
     this.security = tls;
     void worker.failed.then(this.#fail);
-    const place = { ...listen, advertise: this.address, workerId: id, clusterId, scribes };
     machines?.start({ worker, port: this.#port!, place });
     if (peering.name !== null) this.#tellScribeAddresses(); // DNS may be newer
     if (this.hasScribe) return; // a node with a disk never ends because of what its peers say

@@ -51,6 +51,7 @@ export interface ShardPlace {
   readonly workerId: string;
   readonly clusterId: string;
   readonly scribes: readonly string[];
+  readonly directory?: string | undefined;
 }
 
 /** The `workerData` of a shard's thread. */

@@ -10,6 +10,7 @@
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
+import { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Message, PeerKey, Read, ReadReply } from '../../core/messages.ts';
 import { isMember } from '../../core/quorum.ts';
 import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
@@ -21,7 +22,7 @@ import type { Transport } from '../links/transport/transport.ts';
 import type { Access } from '../security.ts';
 import type { ScribeStatus } from '../status/status.ts';
 import { answersForAbsence } from './objects.ts';
-import { Peers, type StatusWatch } from './peers.ts';
+import { askQuorum, Peers, type StatusWatch } from './peers.ts';
 
 /** The pause before asking again when a scribe is temporarily unable to read. */
 const PAUSE_MILLIS = 20;
@@ -48,6 +49,8 @@ const THROTTLED_READ_BYTES = 128 * 1024;
  */
 const THROTTLED_MILLIS = 2;
 const LINK_MILLIS = 4000;
+/** The pause between two reads that only renew a hold. A hold expires after a minute. */
+const RENEW_MILLIS = 10_000;
 /** How long to wait for a connected scribe's answer. This can be long, since a dead connection fails sooner anyway. */
 const ANSWER_MILLIS = 60_000;
 
@@ -89,6 +92,43 @@ export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<
     }
   } finally {
     await link.close();
+  }
+}
+
+/**
+ * Calls `use` while all scribes keep the log after the entry `after`, and the snapshot that ends there. An ordinary
+ * reader holds only what it has yet to read, on one scribe, and only while it keeps reading. That is too little for a
+ * caller that reads twice, or does other slow work in between. This function is itself a reader that never moves on,
+ * so the scribes limit its hold like any other (node/scribe/retention/plan.ts).
+ */
+export async function withHeldHistory<T>(
+  access: Access,
+  addresses: readonly string[],
+  after: EntryId,
+  use: () => Promise<T>,
+): Promise<T> {
+  const ending = new AbortController();
+  const scribes = addresses.map((address) => ({ address, link: null as Promise<ReadLink> | null }));
+  const hold = async (scribe: (typeof scribes)[number]): Promise<void> => {
+    const options = { ...access, address: scribe.address, isThrottled: () => true };
+    const opening = scribe.link ?? ReadLink.open(options, ending.signal);
+    scribe.link = opening;
+    try {
+      await (await opening).read(1, after);
+    } catch (error) {
+      scribe.link = null;
+      await (await opening).close();
+      throw error;
+    }
+  };
+  const holdAll = async (): Promise<void> => void (await askQuorum(scribes, 1, hold));
+  await holdAll();
+  const renewal = new PeriodicTask(RENEW_MILLIS, holdAll, () => {});
+  try {
+    return await use();
+  } finally {
+    renewal.stop();
+    ending.abort();
   }
 }
 

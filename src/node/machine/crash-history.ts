@@ -6,12 +6,15 @@
  */
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../../base/errors.ts';
+import type { ReplayFile } from './replay-file.ts';
 
 /** The worker stops retrying after this many crashes in a row, with no new log entry applied in between. */
 const MAX_CRASHES_WITHOUT_PROGRESS = 3;
 const MAX_FATAL_QUERIES = 1024;
 
 export class CrashHistory {
+  /** Remembers the crashes of the whole process. Null if the process has no directory. */
+  replayFile: ReplayFile | null = null;
   /** Hashes of the queries that have crashed a thread, the oldest first. */
   readonly #fatalQueries = new Set<string>();
   /** The highest log index that any thread has applied. */

@@ -2,6 +2,7 @@
  * Records in shared memory which command or query the state machine's thread is running. The worker's thread (see
  * host.ts) reads the record to notice that the state machine is stuck, and to find the cause of a crash.
  */
+import type { EntryNotes } from './replay-file.ts';
 
 /**
  * The shared memory holds `run` and `at` (see `Place`), and then `timeLimits`. `run` is 0 while the state machine's code
@@ -20,6 +21,8 @@ export interface Place {
 
 export class CrashLocation {
   readonly memory: SharedArrayBuffer;
+  /** If set, the entry that is being applied is noted in a file too, which outlasts a crash of the process. */
+  notes: EntryNotes | null = null;
   #fields: Float64Array;
 
   constructor(memory = new SharedArrayBuffer(FIELDS * Float64Array.BYTES_PER_ELEMENT)) {
@@ -31,6 +34,12 @@ export class CrashLocation {
   begin(run: number, at: number): void {
     this.#fields[1] = at;
     this.#fields[0] = run;
+  }
+
+  /** Like `begin`, for the log entry `index`. */
+  beginEntry(run: number, index: number): void {
+    this.begin(run, index);
+    this.notes?.note(index);
   }
 
   /** Like `begin`, and sets `timeLimits` until the next call of this method. */
@@ -52,6 +61,7 @@ export class CrashLocation {
 
   end(): void {
     this.#fields[0] = 0;
+    this.notes?.note(0);
   }
 
   get now(): Place | null {

@@ -9,8 +9,8 @@
  *
  * - The interface that state machines implement: contract.ts, built-in-contract.ts, frozen-state.ts, entry.ts.
  * - In the worker's thread: machine-thread.ts and thread-pool.ts start the thread, watchdog.ts detects a stuck state
- *   machine, crash-history.ts remembers causes of crashes, failed-loads.ts tells faulty code from a shortage, and
- *   running-code.ts follows the code upgrades in the log.
+ *   machine, crash-history.ts and replay-file.ts remember causes of crashes, failed-loads.ts tells faulty code from a
+ *   shortage, and running-code.ts follows the code upgrades in the log.
  * - Between the threads: tasks.ts defines the messages, and flat-messages.ts, mailbox.ts and block-feed.ts carry them.
  * - In the state machine's thread: thread.ts is the main loop, runner.ts applies entries, sessions.ts detects repeated
  *   calls, result-writer.ts encodes the results, and slicer.ts writes the snapshot of a frozen state.
@@ -277,6 +277,11 @@ export class MachineHost {
   /** The number of client sessions in the state. */
   get sessions(): number {
     return this.#gauge.sessions;
+  }
+
+  /** The time that the state machine has spent applying entries since it was started. */
+  get applyMillis(): number {
+    return this.#gauge.applyMillis;
   }
 
   /** The most recent state hashes, oldest first. */
@@ -652,6 +657,7 @@ export class MachineHost {
         isCopy,
         isBackground,
         memoryBytes,
+        notes: this.#crashes.replayFile?.order,
         ...shared,
       });
       const { refusal, name, canSnapshot, hasDigest, requiredServices } = loaded as LoadOutcome;

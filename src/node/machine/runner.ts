@@ -359,7 +359,7 @@ export class Runner {
   }
 
   #apply(run: number, command: Uint8Array, context: EntryContext): void {
-    this.#crashLocation.begin(run, context.index);
+    this.#crashLocation.beginEntry(run, context.index);
     const before = this.#results.byteLength;
     let result: unknown;
     try {

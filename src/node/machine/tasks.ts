@@ -10,6 +10,7 @@ import { batchSection } from '../../wire/batch/batch.ts';
 import type { PieceHash } from '../../wire/snapshot-index.ts';
 import type { BlockSource } from './block-feed.ts';
 import { nodeMajorIn, type Program } from './code.ts';
+import type { NotesOrder } from './replay-file.ts';
 import type { StateHash } from './state-hash.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
@@ -89,6 +90,8 @@ export interface LoadTask {
   readonly memoryBytes?: number | undefined;
   /** Shared memory where the thread records which command or query it is working on. */
   readonly crashLocation: SharedArrayBuffer;
+  /** Set if the thread must also note each entry in a file before it applies the entry. */
+  readonly notes?: NotesOrder | undefined;
   /** Shared memory where the thread publishes how much memory the state needs (`MemoryGauge`). */
   readonly gauge: SharedArrayBuffer;
   /** The memory of the two `StagingBuffer`s that carry tasks to the thread, and the results of commands back. */

@@ -11,6 +11,7 @@
 import { constants, getPriority, setPriority } from 'node:os';
 import { types } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
+import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { factoryArgumentOf, type MachineSettings } from '../../base/machine-settings.ts';
 import { loadModule } from '../../base/require-module.ts';
@@ -28,6 +29,7 @@ import { MemoryGauge } from './memory/memory-gauge.ts';
 import { MemoryMeter } from './memory/memory-meter.ts';
 import { isDefined, NO_MACHINE_EXPORTED } from './programs/exported-machine.ts';
 import { loadProgram, rethrowExplained } from './programs/load.ts';
+import { EntryNotes } from './replay-file.ts';
 import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
 import { areOtherMachines } from './running-code.ts';
@@ -179,7 +181,9 @@ function handle(task: Task): Reply {
   switch (task.kind) {
     case 'apply': {
       endSnapshot();
+      const began = systemClock.now();
       const outcome = machine.apply(task, staging.results.allocate);
+      gauge.applyMillis += systemClock.now() - began;
       gauge.sessions = machine.sessions;
       return flattenResults(outcome, staging.results);
     }
@@ -322,6 +326,7 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   const machine = await create(task).catch(rethrowExplained);
   if (typeof machine === 'string') return outcomeOf(machine);
   crashLocation = new CrashLocation(task.crashLocation);
+  if (task.notes !== undefined) crashLocation.notes = new EntryNotes(task.notes);
   if (task.isCopy) meter.kind = 'copy';
   runner = new Runner(machine, crashLocation, task.isCopy);
   running = machine;
@@ -343,6 +348,7 @@ async function upgradeCode(machine: Runner, task: CodeUpgradeTask): Promise<Load
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
     let steps = 0;
     const progressed = (timeLimits = 1): void => crashLocation.beginLong(task.run, steps++, timeLimits);
+    crashLocation.notes?.note(task.index);
     machine.upgradeCode(next, task.isFirst, { from: task.from, progressed });
     progressed();
     if (task.logged !== undefined) machine.codeLogged(task.logged);

@@ -112,6 +112,7 @@ class EngineHost implements StateHost {
   readonly deployMemory = null;
   readonly digests = [];
   readonly sessions = 0;
+  readonly applyMillis = 0;
   readonly canSnapshot = true;
   readonly canFreeze = false;
   readonly keepsBatches = true;

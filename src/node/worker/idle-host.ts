@@ -44,6 +44,7 @@ export class IdleHost implements StateHost {
   readonly deployMemory = null;
   readonly digests = [];
   readonly sessions = 0;
+  readonly applyMillis = 0;
   readonly canSnapshot = false;
   readonly canFreeze = false;
   readonly keepsBatches = false;

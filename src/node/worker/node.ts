@@ -65,6 +65,7 @@ import type { Proposed } from '../client/results.ts';
 import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
+import { ReplayFile } from '../machine/replay-file.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
 import type { WorkerCodes } from './code/outlook.ts';
 import { isEngine } from './engine.ts';
@@ -282,15 +283,27 @@ export class WorkerNode implements LogService {
             };
       const parts = { options: { ...options, machine, serviceTable }, transport, opened, clock, onStopped };
       const node = new WorkerNode(parts);
+      node.#recallCrashes();
       await retry(() => node.#startIncarnation());
       node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
-      node.#readiness.start();
+      node.#readiness.start(() => node.#crashes.replayFile?.replayed());
       node.metrics.start();
       return node;
     } catch (error) {
       opened.release();
       throw error;
     }
+  }
+
+  /** Stops this worker before an entry that has ended the process at its earlier starts (replay-file.ts). */
+  #recallCrashes(): void {
+    const { directory, shard, machine } = this.#options;
+    if (directory === undefined || machine === null || isEngine(machine)) return;
+    this.#crashes.replayFile = new ReplayFile(directory, shard);
+    const index = this.#crashes.replayFile.fatalIndex;
+    if (index === null) return;
+    this.#poison.stopBefore(index, 'the whole process has ended twice while it applied this entry');
+    this.#log.error({ index }, `${this.#poison.unavailableReason?.message}`);
   }
 
   /** The names of the services that the state machine requires. During a rebuild, those that it last required. */
@@ -556,6 +569,7 @@ export class WorkerNode implements LogService {
     if (!this.#isKilled) await Promise.race([this.#current?.transferLeadership(), killed]);
     this.#removeAssertionHandler();
     await this.#current?.stop();
+    this.#crashes.replayFile?.stopped();
     this.#settings.stop();
     this.#calls.rejectAll('the worker was stopped');
     await this.#forwarding.close();

@@ -57,6 +57,11 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    * @internal
    */
   readonly shardLabel?: string | undefined;
+  /**
+   * The directory of this node's scribe, in which the worker notes a log entry that ends the whole process.
+   * @internal
+   */
+  readonly directory?: string | undefined;
   /** Scribes to contact at startup, at least one, as `host:port`. Later the worker uses those that the log lists. */
   readonly scribes: readonly string[];
   /** Port to listen on. It must not be 0: other servers find this worker by its port. */
@@ -70,8 +75,8 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly services?: Readonly<Record<string, ServiceFactory>> | undefined;
   /**
    * The leader takes a snapshot when the log has grown by this many bytes since the last snapshot: 1 MiB or more, or 0
-   * for never. It takes a snapshot earlier if disk space runs low. The state machine must have `snapshot` and
-   * `restore`.
+   * for never. It takes a snapshot earlier if disk space runs low, or if replaying the log would take over 20 s. The
+   * state machine must have `snapshot` and `restore`.
    *
    * A large out-of-line value that is still in use counts only in part, because a snapshot would not free the value's
    * space. At most 64 KiB are counted per MiB of the value, with the value's size rounded up to whole MiB.
@@ -82,8 +87,8 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    * Scribes keep the entries that a snapshot covers for a while, for readers that lag. They drop these entries once the
    * log has grown by this many bytes since the snapshot, or after `retainLogMillis`.
    *
-   * While a reader is still reading these entries, the scribes wait longer: until the log has grown by three times this
-   * many bytes, or by 3/4 of the snapshot's size if that is more.
+   * While a reader is still reading these entries, the scribes wait longer: until the log has grown by the largest of
+   * 256 MiB, eight times this many bytes, and four times the snapshot's size.
    * @defaultValue 1/4 of `snapshotLogBytes`: 64 MiB
    */
   readonly retainLogBytes?: number | undefined;
@@ -259,6 +264,7 @@ export const WORKER_RULES: Rules<BareWorkerOptions> = {
   clusterId: required(CLUSTER_ID),
   shard: SHARD,
   shardLabel: TEXT,
+  directory: TEXT,
   scribes: required(ADDRESSES),
   port: required({
     ...integer(1, 65_535),

@@ -67,6 +67,7 @@ export interface StateHost
       | 'deployMemory'
       | 'digests'
       | 'sessions'
+      | 'applyMillis'
       | 'canSnapshot'
       | 'canFreeze'
       | 'requestReport'

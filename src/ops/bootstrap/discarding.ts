@@ -20,7 +20,7 @@ import {
 /** The names that a scribe's directory may hold (docs/internals/disk-format.md). No other file is ever deleted. */
 const OWN_FILES = [
   /^(IDENTITY|FORMATTING|WITNESS|LOCK|(segment|kept)-\w+\.log|spare-\w+\.seg|prepare\.tmp|.*\.corrupt)$/,
-  /^(blobs|workers(-\d+)?|peers|no-secret|has-secret|tls|bootstrap|lost\+found)$/,
+  /^(blobs|(workers|replaying)(-\d+)?|peers|no-secret|has-secret|tls|bootstrap|lost\+found)$/,
 ];
 
 const markIn = (directory: string): string => join(directory, BOOTSTRAP_FOLDER, 'discarding');

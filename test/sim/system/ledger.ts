@@ -25,6 +25,10 @@ export interface Traits {
   readonly isSilent?: boolean;
   /** The digest is empty while the state has fewer commands than this. */
   readonly digestFrom?: number;
+  /** `POISON` ends the whole process, and not only the thread. */
+  readonly isFatal?: boolean;
+  /** The processor time that each command takes. */
+  readonly workMillis?: number;
 }
 
 /** The number of a command that ends the thread. */
@@ -49,7 +53,9 @@ function ledger(traits: Traits): StateMachine {
   return {
     apply(command) {
       const number = Buffer.from(command.subarray(0, 4)).readUInt32LE();
-      if (number === POISON && survivesOn !== process.title) process.exit(1);
+      if (number === POISON && traits.isFatal) process.abort();
+      else if (number === POISON && survivesOn !== process.title) process.exit(1);
+      (process as unknown as { work(millis: number): void }).work(traits.workMillis ?? 0);
       lines.push([number, version]);
       return Buffer.from(isSilent ? '' : answerTo(lines));
     },

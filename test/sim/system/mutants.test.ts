@@ -8,6 +8,7 @@ import { withoutAssertions } from '../mutants/patched-core.ts';
 import { checkSeed, runInThread } from './check.ts';
 import { COMPILED } from './edges/code.ts';
 import { SYSTEM_MUTANTS } from './mutants.ts';
+import { EARLY_HASH, HASHES_EARLY } from './start-scenarios.ts';
 
 const MAX_SEEDS = 30;
 
@@ -25,6 +26,11 @@ for (const { name, scenario, caughtBy, seed: known, patches } of rotation.shareO
     }
     assert.fail(`not caught in ${MAX_SEEDS} seeds, but by ${[...others].join(', ') || 'nothing'}`);
   });
+
+test('a log loads in which, as version 0.3.0 could do, a state hash precedes the entry that names the code', async () => {
+  const { scenario, seed } = EARLY_HASH;
+  assert.equal((await runInThread({ scenario, seed, patches: [HASHES_EARLY] })).violation, null);
+});
 
 test('each patch matches the compiled code exactly once', () => {
   for (const { file, find } of SYSTEM_MUTANTS.flatMap(({ patches }) => patches))

@@ -18,6 +18,7 @@ import { ROLLOUT_MUTANTS } from './rollout-scenario.ts';
 import type { ScenarioName } from './scenarios.ts';
 import { SHARD_MUTANTS } from './shard-mutants.ts';
 import { SMALL_STATE_MUTANTS } from './small-state-scenario.ts';
+import { START_MUTANTS } from './start-scenarios.ts';
 import { TIMER_MUTANTS } from './timer-scenarios.ts';
 import { TYPED_DEPLOY_MUTANTS } from './typed-deploy-scenario.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
@@ -45,6 +46,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...TIMER_MUTANTS,
   ...ROLLBACK_MUTANTS,
   ...TYPED_DEPLOY_MUTANTS,
+  ...START_MUTANTS,
   ...FROZEN_MUTANTS,
   ...SMALL_STATE_MUTANTS,
   ...ROLLOUT_MUTANTS,

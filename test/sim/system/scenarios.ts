@@ -91,6 +91,7 @@ import {
   snapshot,
   writeWithinBounds,
 } from './stage.ts';
+import { costlyCommands, fatalEntry, roughStarts, slowCopiers } from './start-scenarios.ts';
 import { failingTimers } from './timer-scenarios.ts';
 import { typedDeploys } from './typed-deploy-scenario.ts';
 import { commandOf } from './workload.ts';
@@ -569,6 +570,10 @@ export const SCENARIOS = {
   failingTimers,
   rollback,
   typedDeploys,
+  roughStarts,
+  fatalEntry,
+  costlyCommands,
+  slowCopiers,
   frozenSnapshots,
   busySmallState,
   rollouts,

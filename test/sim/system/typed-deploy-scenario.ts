@@ -28,12 +28,12 @@ const SLIPS = [
   ['money.cents)', 'money.cent)', /fails with the new code: cents: result is NaN/],
 ] as const;
 
-function write({ world }: Cluster, file: string, source: string): URL {
+export function write({ world }: Cluster, file: string, source: string): URL {
   world.files.write(`/simulated/${file}`, source.replace(/import (.*) from '(.*)'/, 'const $1 = require("$2")'));
   return pathToFileURL(`/simulated/${file}`);
 }
 
-function install(cluster: Cluster, source: string): void {
+export function install(cluster: Cluster, source: string): void {
   cluster.workerOptions = { archive: ARCHIVE, machine: { module: write(cluster, 'bank.js', source) } };
 }
 
@@ -51,7 +51,7 @@ async function demandRefusal(call: Promise<unknown>, invariant: 'slip-deployed' 
   demand(told.startsWith('not-executed') && why.test(told), invariant, () => `${why} is ${told}`);
 }
 
-async function connect({ world, cluster }: Scene) {
+export async function connect({ world, cluster }: Scene) {
   const user = new Process(world, 'user');
   const { machineClient, readState } = user.load('machine.js');
   const client = await cluster.connect(user);

@@ -3,7 +3,8 @@
  * memory, so that neither has to wait for a message.
  * - The state machine's thread publishes how much memory the state needs (memory-meter.ts), and how many client
  *   sessions the state has. It also publishes the headroom: the bytes that the process can still take until it is full.
- *   And it publishes whether the state can be frozen, in which case a snapshot needs no second copy.
+ *   And it publishes whether the state can be frozen, in which case a snapshot needs no second copy, and how
+ *   long it has spent applying entries.
  * - The host publishes how much memory its own thread uses, which must not be counted as state.
  */
 import { getHeapStatistics } from 'node:v8';
@@ -25,8 +26,9 @@ import { collectGarbage } from './collect-garbage.ts';
  * - 8 and 9: `deployUse`
  * - 10: whether the limit is a quota
  * - 11: `isBesideShards`
+ * - 12: `applyMillis`
  */
-const FIELDS = 12;
+const FIELDS = 13;
 /**
  * Bounds of the interval between two measurements of the process's memory (see `pollMillis`). A measurement can take
  * 0.4 ms, which is too long to repeat for every write.
@@ -77,6 +79,15 @@ export class MemoryGauge {
 
   set isCollecting(value: boolean) {
     this.#fields[2] = value ? 1 : 0;
+  }
+
+  /** The time that the state machine's thread has spent applying entries. */
+  get applyMillis(): number {
+    return this.#fields[12]!;
+  }
+
+  set applyMillis(millis: number) {
+    this.#fields[12] = millis;
   }
 
   /** The number of client sessions in the state. */

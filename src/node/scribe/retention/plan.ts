@@ -20,13 +20,12 @@ import type { Index } from '../../../core/types.ts';
 import type { Retention } from '../../../wire/objects.ts';
 
 /**
- * A slow reader must not keep old entries forever. The reader's hold is ignored once the log after a snapshot has
- * reached both of these sizes:
- * - `HOLD_FACTOR` times the configured retention in bytes.
- * - `HOLD_SHARE` of the snapshot's size. This gives readers more time if the state is large.
+ * A reader that is slower than the writers must not keep old entries for ever. So its hold is ignored once the log after
+ * a snapshot has reached the largest of `bytes`, a multiple of the configured retention, and a multiple of the snapshot's
+ * size. A reader that is faster than the writers never gets there: while it copies one snapshot and the log up to the
+ * next, the log grows by less than it has copied.
  */
-const HOLD_FACTOR = 3;
-const HOLD_SHARE = 3 / 4;
+const HOLD_LIMIT = { bytes: 256 * 1024 * 1024, retentions: 8, snapshots: 4 };
 /** At most this many snapshots are kept only because a reader is still reading them. */
 const MAX_HELD = 2;
 
@@ -89,7 +88,8 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
     if (index > awaited) return false;
     if (facts.crowdsOutDataBlobs === true || (retention.bytes === 0 && retention.millis === 0)) return true;
     const isHeld = holds.some((hold) => logStart <= hold && hold < index);
-    if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
+    const limit = Math.max(HOLD_LIMIT.bytes, HOLD_LIMIT.retentions * retention.bytes, HOLD_LIMIT.snapshots * bytes);
+    if (isHeld) return logBytes >= limit;
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
   };
   // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. A repair

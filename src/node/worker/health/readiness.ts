@@ -42,8 +42,9 @@ export class Readiness {
     this.#outages = new OutageLog(log, this.plannedStops);
   }
 
-  start(): void {
-    this.#cancel = this.#schedulePoll();
+  /** @param wasReady - Is called after each poll that has found the worker ready. */
+  start(wasReady = (): void => {}): void {
+    this.#cancel = this.#schedulePoll(wasReady);
   }
 
   stop(): void {
@@ -84,13 +85,14 @@ export class Readiness {
       : null;
   }
 
-  #schedulePoll(): () => void {
+  #schedulePoll(wasReady: () => void): () => void {
     return this.#clock.setTimer(POLL_MILLIS, () => {
-      this.#cancel = this.#schedulePoll();
+      this.#cancel = this.#schedulePoll(wasReady);
       const input = this.#readInput();
       this.#outages.poll(input, this.#clock.now());
       // Start the history afresh while the worker is unavailable, because it may not know the commit index then.
       this.#seen = input.unavailableReason === null ? [...this.#seen, input].slice(-POLLS_ALLOWED) : [];
+      if (this.whyNot() === null) wasReady();
     });
   }
 }

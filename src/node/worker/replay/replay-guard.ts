@@ -63,6 +63,11 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   #unconfirmedFrom: Index | null = null;
   /** Index of the snapshot from which this state was restored; 0 if there was none. */
   readonly #start: Index;
+  /**
+   * Whether the entries that `verify` has seen name the code. Before that, each worker runs its own code. Version 0.3.0
+   * could log a mark that early, and its state hash holds for no other code.
+   */
+  #isNamed: boolean;
   /** Up to this index, the state comes from a snapshot or has matched a state hash. */
   verifiedThrough: Index;
   /** This worker's own state hash at the last mark; null before the first mark. */
@@ -80,6 +85,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     this.dependsOnNodeVersion = runsUserCode(host);
     this.answeredBy = thread?.restoredNodeMajor ?? 0;
     this.#start = driver.applied;
+    this.#isNamed = host.isNamed;
     this.verifiedThrough = driver.applied;
     if (thread !== null) thread.onStateHashes = (stateHashes) => this.#made.push(...stateHashes);
     driver.observe(this);
@@ -105,6 +111,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
 
   /** Throws SNAPSHOT_REFUSED if this state may be wrong, because a snapshot would spread it to all workers. */
   checkMaySnapshot(): void {
+    if (!this.#isNamed)
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', 'the log has no state to save yet; wait until the cluster serves');
     const { divergence } = this.#worker.options.poison;
     if (divergence !== null) throw new ScriptoriumError('SNAPSHOT_REFUSED', `${divergence}; ask another worker`);
     if (!this.isUnconfirmed) return;
@@ -139,13 +147,14 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const { driver } = this.#worker;
     for (const batch of batches) {
       const { kind, codeUpgrade, note, firstIndex } = batch;
+      this.#isNamed ||= codeUpgrade !== undefined;
       if (codeUpgrade !== undefined && isNamingCommand(codeUpgrade))
         this.answeredBy = nodeMajorIn(codeUpgrade) ?? this.answeredBy;
       else if (kind === 'command' || kind === 'codeUpgrade') this.#changed(batch);
       else if (note?.kind === 'mark') {
         this.answeredBy = note.nodeMajor;
         if (!this.followsOtherVersion) this.#unconfirmedFrom = null;
-        this.marked = this.#made.find(({ index }) => index === firstIndex) ?? null;
+        this.marked = this.#made.find(({ index }) => this.#isNamed && index === firstIndex) ?? null;
       } else if (note?.kind === 'stateHash') this.#compare(note, firstIndex);
       else if (note?.kind === 'snapshot') this.#preferSnapshot(note.index);
       if (driver.isStopped) return;

@@ -160,9 +160,10 @@ export class StateHashWriter implements DriverObserver {
     return core.role === 'leader' && core.missingEntry === null && isServing;
   }
 
+  /** Until the log names its code, each worker has the initial state of its own code, which no other worker must match. */
   get #isInCharge(): boolean {
-    const { appliedTerm, core } = this.#worker.driver;
-    return this.#leads && appliedTerm === core.term;
+    const { driver, host } = this.#worker;
+    return this.#leads && driver.appliedTerm === driver.core.term && host.isNamed;
   }
 
   get #isDue(): boolean {

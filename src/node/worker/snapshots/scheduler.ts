@@ -1,7 +1,7 @@
 /**
  * Decides when the leader takes a snapshot, which lets the scribes drop their log. A snapshot is due when the log has
- * grown enough, when disks run short of space, or when no scribe has an undamaged copy of the newest snapshot. If the
- * log grows too fast while the snapshot is being taken, this file also slows down writes.
+ * grown enough, when replaying it would be costly, when disks run short of space, or when no scribe has an undamaged copy
+ * of the newest snapshot. If the log grows too fast during a snapshot, this file also slows down writes.
  *
  * If the state machine can freeze its state, the snapshot is taken from the live state (frozen-snapshot.ts). Otherwise
  * it is usually taken from a copy of the state that is "rebuilt" from the last snapshot and the log. If such a state is
@@ -36,6 +36,11 @@ const POLLS_BETWEEN = 10;
 const ASK_FRACTION = 1 / 8;
 /** How long the scribes get to repair a damaged snapshot from each other's copies, before a new snapshot is taken. */
 const REPAIR_MILLIS = 5000;
+/**
+ * A short log of slow commands must not make a restart repeat hours of work. So a snapshot is due once the state machine
+ * has spent `millis` on applying entries. A large state gets more time, because its snapshot is work too.
+ */
+const MAX_REPLAY = { millis: 20_000, snapshotBytesPerMilli: 8 * 1024 };
 /** The pause after a failed snapshot. It starts at `min`, and doubles with each further failure. */
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
 /** While a snapshot is taken, the log may grow by this multiple of the threshold before writes are slowed. */
@@ -81,6 +86,8 @@ export class SnapshotScheduler {
   #lostSince: number | null = null;
   #retry = { at: 0, millis: RETRY_MILLIS.min };
   #isRebuilding = false;
+  /** The host's `applyMillis` when the last snapshot that this scheduler has taken was begun. */
+  #applyMillisBefore = 0;
   /** The commit index at the last poll, if entries had then waited since the poll before. Otherwise null. */
   #stalledAt: Index | null = null;
   /** The lack of space that the scribes have reported while the log stood at `#stalledAt`. */
@@ -156,11 +163,20 @@ export class SnapshotScheduler {
     // Under a heavy load, take the first snapshot early, while the log is short. It is then cheap to find out whether
     // the state is small, and to rebuild the state if it is not.
     const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= ASK_FRACTION * bound;
+    const isWorthIt = isShortOfSpace || this.#isReplayCostly(snapshotBytes);
     const isDue =
-      logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
+      logBytes >= enough || isFirstDue || isLost || (isWorthIt && this.#worker.driver.applied > this.#covered);
     const mayBeSmall = this.#covered === 0 || (snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES);
     if (isDue && systemClock.now() >= this.#retry.at)
       await this.#take(stored, enough, isRebuilt && isBusy && mayBeSmall);
+  }
+
+  /** A worker that replays a skipped entry crashes on it several times, before it reads the order to skip it. */
+  #isReplayCostly(snapshotBytes: number): boolean {
+    const { host, driver, options } = this.#worker;
+    const maxMillis = Math.max(MAX_REPLAY.millis, snapshotBytes / MAX_REPLAY.snapshotBytesPerMilli);
+    const hasSkipped = options.poison.skippedIn(this.#covered + 1, driver.applied) !== undefined;
+    return hasSkipped || host.applyMillis - this.#applyMillisBefore >= maxMillis;
   }
 
   #noteStall(): void {
@@ -210,12 +226,14 @@ export class SnapshotScheduler {
   async #take(stored: Stored, enough: number, triesSmall: boolean): Promise<void> {
     assert(!this.#isRebuilding, 'the scheduler takes one snapshot at a time');
     const { options, signal } = this.#worker;
+    const { applyMillis } = this.#worker.host;
     const endThrottle = this.#throttleWrites(enough);
     try {
       const small = triesSmall ? await this.#snapshots.takeSmall() : null;
       this.#isRebuilding = small === null && this.#isRebuilt;
       const snapshot = small ?? (await this.#order(stored, () => this.#snapshots.takeApplied()));
       this.#covered = Math.max(this.#covered, snapshot.id.index);
+      this.#applyMillisBefore = applyMillis;
       this.#lostSince = null;
       this.#retry = { at: 0, millis: RETRY_MILLIS.min };
       options.log.info(

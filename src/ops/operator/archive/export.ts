@@ -9,6 +9,7 @@ import { membersOf } from '../../../core/quorum.ts';
 import type { ArchiveSetting, Configuration } from '../../../core/types.ts';
 import { readBlob } from '../../../net/rpc/blobs.ts';
 import type { FoundDataBlob } from '../../../net/rpc/data-blobs.ts';
+import { withHeldHistory } from '../../../net/rpc/log-reader.ts';
 import { answersForAbsence, readBundles, storageOf } from '../../../net/rpc/objects.ts';
 import { listSnapshots, readSnapshotBlobs } from '../../../net/rpc/snapshots.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES } from '../../../node/machine/programs/stored-bundle.ts';
@@ -79,31 +80,35 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
     await assertUnused(checkStoreUrl(url), target, setting);
     const exported = await withHeldDataBlobs(contacts, storageOf(configuration), async (dataBlobsAt) => {
       const { snapshot, dataBlobs } = await chooseSnapshot(contacts, scribes, minAnswers, dataBlobsAt);
-      let dataBlobBytes = 0;
-      let done = 0;
-      for (const [id, found] of dataBlobs) {
-        const parts = await readDataBlob(id, found, archive, contacts, configuration).catch(async (cause: unknown) => {
-          // A scribe that runs out of space ends the hold, also in the middle of an export.
-          throw (await dataBlobsAt(snapshot.id.index).catch(() => {})) === null ? holdHasEnded({ cause }) : cause;
-        });
-        await target.putDataBlob(id, parts);
-        dataBlobBytes += sizeOf(parts);
-        progress('writing the data blobs of named logs', ++done / dataBlobs.size);
-      }
-      await putBundle(target, snapshot, contacts, scribes, minAnswers);
-      async function* blocks(chunks: readonly Chunk[]): AsyncGenerator<Uint8Array, void> {
-        const total = chunks.reduce((sum, chunk) => sum + totalsOf(chunk).blocks, ownBlobOf(snapshot).blocks);
-        let read = 0;
-        for await (const block of readSnapshotBlobs(contacts, scribes, snapshot, chunks)) {
-          yield block;
-          progress('writing the snapshot', ++read / total);
+      return await withHeldHistory(contacts, scribes, snapshot.id, async () => {
+        let dataBlobBytes = 0;
+        let done = 0;
+        for (const [id, found] of dataBlobs) {
+          const parts = await readDataBlob(id, found, archive, contacts, configuration).catch(
+            async (cause: unknown) => {
+              // A scribe that runs out of space ends the hold, also in the middle of an export.
+              throw (await dataBlobsAt(snapshot.id.index).catch(() => {})) === null ? holdHasEnded({ cause }) : cause;
+            },
+          );
+          await target.putDataBlob(id, parts);
+          dataBlobBytes += sizeOf(parts);
+          progress('writing the data blobs of named logs', ++done / dataBlobs.size);
         }
-      }
-      await target.putSnapshot(
-        { snapshot, dataBlobs: { through: snapshot.id.index, live: [...dataBlobs.keys()] } },
-        blocks,
-      );
-      return { ...snapshot, dataBlobBytes };
+        await putBundle(target, snapshot, contacts, scribes, minAnswers);
+        async function* blocks(chunks: readonly Chunk[]): AsyncGenerator<Uint8Array, void> {
+          const total = chunks.reduce((sum, chunk) => sum + totalsOf(chunk).blocks, ownBlobOf(snapshot).blocks);
+          let read = 0;
+          for await (const block of readSnapshotBlobs(contacts, scribes, snapshot, chunks)) {
+            yield block;
+            progress('writing the snapshot', ++read / total);
+          }
+        }
+        await target.putSnapshot(
+          { snapshot, dataBlobs: { through: snapshot.id.index, live: [...dataBlobs.keys()] } },
+          blocks,
+        );
+        return { ...snapshot, dataBlobBytes };
+      });
     });
     const { spans, faults } = await verifyArchive(target, { progress });
     if (spans.length > 0) return { ...exported, warnings: faults };

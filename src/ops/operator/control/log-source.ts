@@ -5,9 +5,9 @@
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, lastIndex, ORIGIN } from '../../../core/types.ts';
-import { readClusterLog } from '../../../net/rpc/log-reader.ts';
+import { readClusterLog, withHeldHistory } from '../../../net/rpc/log-reader.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
-import { furthestScribe } from '../../../net/rpc/status-queries.ts';
+import { type FoundScribe, furthestScribe } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import { decodeBatches } from '../../../wire/batch/batch.ts';
 import type { Archive } from '../../archive/archive.ts';
@@ -69,16 +69,27 @@ export interface ArchiveReading {
 
 /**
  * Calls `use` with the committed history of a running cluster. Entries that the scribes have dropped come from the
- * archive, if there is one. If the scribes drop further entries before `use` has read them, reading fails with
- * RANGE_GONE. Rejects with UNREACHABLE if no scribe answers at `addresses`.
+ * archive, if there is one. The scribes keep their part until `use` has ended. If they have to give up that hold,
+ * reading fails with RANGE_GONE. Rejects with UNREACHABLE if no scribe answers at `addresses`.
  */
 export async function withClusterHistory<T>(
   access: Access,
   addresses: readonly string[],
   use: (history: History) => Promise<T>,
-  { keyFile, progress, unused }: ArchiveReading = {},
+  reading: ArchiveReading = {},
 ): Promise<T> {
-  const { address, status } = await furthestScribe(access, addresses);
+  const found = await furthestScribe(access, addresses);
+  const read = (): Promise<T> => withHistoryOf(found, access, addresses, use, reading);
+  return await withHeldHistory(access, addresses, found.status.logStart, read);
+}
+
+async function withHistoryOf<T>(
+  { address, status }: FoundScribe,
+  access: Access,
+  addresses: readonly string[],
+  use: (history: History) => Promise<T>,
+  { keyFile, progress, unused }: ArchiveReading,
+): Promise<T> {
   if (status.logStart.index === 0) return await use({ start: null, batches: () => readClusterLog(access, addresses) });
   const url = status.configuration.archive?.url;
   let archive: Archive | undefined;

@@ -49,8 +49,10 @@ test("a reader's hold keeps the log up to a limit that grows with the size of th
   const old = { ageMillis: 5000, logBytes: 299 };
   assert.equal(startOf([at(20, old)], { holds: [19] }), null);
   assert.equal(startOf([at(20, old)], { holds: [9, 20] }), 20, 'one is lost already, the other has passed');
-  assert.equal(startOf([at(20, { logBytes: 300 })], { holds: [19] }), 20);
-  assert.equal(startOf([at(20, { logBytes: 300, bytes: 1000 })], { holds: [19] }), null);
+  const logBytes = 256 * 2 ** 20;
+  assert.equal(startOf([at(20, { logBytes: logBytes - 1 })], { holds: [19] }), null, 'whatever the retention is');
+  assert.equal(startOf([at(20, { logBytes })], { holds: [19] }), 20);
+  assert.equal(startOf([at(20, { logBytes, bytes: logBytes / 3 })], { holds: [19] }), null);
 });
 
 test('a scribe drops held log if the snapshot asks for no retention', () => {

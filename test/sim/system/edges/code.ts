@@ -19,6 +19,7 @@ const CALLED = {
   'node/client/client.js': () => import('../../../../src/node/client/client.ts'),
   'ops/operator/control/committed-commands.js': () =>
     import('../../../../src/ops/operator/control/committed-commands.ts'),
+  'ops/operator/control/log-source.js': () => import('../../../../src/ops/operator/control/log-source.ts'),
   'roll-back.js': () => import('../../../../src/roll-back.ts'),
   'start-worker.js': () => import('../../../../src/start-worker.ts'),
   'logs.js': () => import('../../../../src/logs.ts'),

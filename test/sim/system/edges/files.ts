@@ -31,8 +31,16 @@ export class Files {
     return content;
   }
 
-  syncCalls({ world }: Process) {
+  syncCalls(owner: Process) {
+    const { world } = owner;
     return {
+      writeFileSync: (path: string, content: Uint8Array) => this.write(path, content),
+      rmSync: (path: string) => this.#contents.delete(path),
+      // A file's content stands for its descriptor. A thread of a killed process runs on until its call ends.
+      openSync: (path: string) => this.read(path),
+      writeSync: (file: Buffer, bytes: Uint8Array, ...[, , position]: number[]) =>
+        owner.isAlive && file.set(bytes, position),
+      closeSync: () => {},
       existsSync: (path: Path) => [...this.#contents.keys()].some((file) => `${file}/`.startsWith(`${plain(path)}/`)),
       mkdirSync: () => {},
       readdirSync: () => [],

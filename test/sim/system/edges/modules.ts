@@ -152,6 +152,12 @@ export function modulesFor(owner: Process): (name: string) => unknown {
 /** Runs the module of a state machine, which ends with its default export, and may require `scriptorium/machine`. */
 const evaluate = (text: string, thread: Process): unknown =>
   new Function('process', 'require', text.replace('export default', 'return'))(
-    { title: thread.name, version: String(thread.nodeMajor), exit: () => thread.kill() },
+    {
+      title: thread.name,
+      version: String(thread.nodeMajor),
+      exit: () => thread.kill(),
+      abort: () => thread.abort(),
+      work: (millis: number) => thread.work(millis),
+    },
     () => thread.load('machine.js'),
   );

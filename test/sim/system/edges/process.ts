@@ -91,6 +91,16 @@ export class Process {
     return this.world.schedule.now + this.#workedMillis;
   }
 
+  /** Lets the clock of a thread run on, as if the thread had computed for that long. */
+  work(millis: number): void {
+    this.#workedMillis += millis;
+  }
+
+  /** Ends the whole process of which this is a thread. */
+  abort(): void {
+    (this.#parent ?? this).kill();
+  }
+
   get logger(): Logger {
     const write = (level: string) => (fields: object, message: string) =>
       this.world.note(`${this.name} ${level}: ${message} ${JSON.stringify(fields)}`);
