@@ -17,7 +17,7 @@ import { CONTENT, nextCursor, tailHeaders } from './headers.ts';
 import type { Exchange, ResponseHeaders } from './http/exchange.ts';
 import { offsetIn, type Position, parseOffset } from './offsets.ts';
 import { absent, malformed, Refusal, refusalOf } from './refusal.ts';
-import { parseInteger } from './request.ts';
+import { asSent, parseInteger } from './request.ts';
 import type { StreamStore } from './store.ts';
 
 /**
@@ -26,9 +26,8 @@ import type { StreamStore } from './store.ts';
  */
 const LONG_POLL_SECONDS = { default: 30, max: 60 };
 /**
- * The time limit for computing a `Content-Length`, which some responses need, as in HTTP/1.0. The records of such a
- * response are read twice: first to measure them, and then to send them. The response includes only the records that
- * were measured within this limit.
+ * The time limit for computing a `Content-Length`. The records of a large response are read twice: first to measure
+ * them, and then to send them. The response includes only the records that were measured within this limit.
  *
  * The headers cannot be sent until the measuring ends. To keep a proxy from giving up meanwhile, the limit is half of
  * nginx's default timeout for response headers.
@@ -123,19 +122,20 @@ export class Reader {
    * Answers a catch-up read with all records up to the current end of the stream, in one response. The standard clients
    * send only one request for such a read, so they would miss whatever the response left out. To bound memory, the next
    * page is read only after the client has taken the previous page.
+   *
+   * The headers announce the end offset before any record is sent, so the client must be able to tell a body that broke
+   * off. Only a `Content-Length` shows that through every proxy: lighttpd 1.4.69 completes a broken chunked body.
    */
   async #catchUp(exchange: Exchange, request: ReadRequest): Promise<void> {
     const [stream, first] = await this.#first(exchange, request);
-    let span = first.toTail;
-    if (first.isUpToDate || headOf(exchange, request, stream, span)[0] === 304)
-      return exchange.respond(...headOf(exchange, request, stream, span), first.body);
-    const pieces = () => this.#pieces(exchange, request.log, stream, first, span.end);
-    let length: number | undefined;
-    if (exchange.needsLength) [span, length] = await measure(span, pieces());
+    const head = headOf(exchange, request, stream, first.toTail);
+    if (first.isUpToDate || head[0] === 304) return exchange.respond(...head, first.body);
+    const pieces = (end: number) => this.#pieces(exchange, request.log, stream, first, end);
+    const [span, length] = await measure(first.toTail, pieces(first.toTail.end));
     const [, headers] = headOf(exchange, request, stream, span);
     exchange.begin(200, headers, length);
     try {
-      for await (const { bytes } of pieces()) if (!exchange.write(bytes)) await taken(exchange);
+      for await (const { bytes } of pieces(span.end)) if (!exchange.write(bytes)) await taken(exchange);
       exchange.end();
     } catch (error) {
       // The headers, which announce the end offset, are already sent. Abort the connection, so that the body does not
@@ -287,12 +287,15 @@ function requestIn(exchange: Exchange, log: string): ReadRequest {
   if (live !== null && given === null) throw malformed('a live read needs an offset; use -1 for the beginning');
   const offset = (live === 'sse' && exchange.header('last-event-id')) || (given ?? '-1');
   const seconds = timeout === null ? LONG_POLL_SECONDS.default : parseInteger(timeout, 'timeout');
+  // A cache holds equal requests back until the first is answered. If that one waited for a record, `now` would mean a
+  // later moment for the others, and they would miss the record. So tell the offset at once, as a timeout does.
+  const mustNotWait = offset === 'now' && (exchange.header('via') ?? exchange.header('x-varnish')) !== undefined;
   return {
     log,
     from: offset === '-1' ? 'oldest' : offset === 'now' ? 'now' : parseOffset(offset, 'offset'),
     live,
     cursor: /^\d{1,15}$/.test(cursor ?? '') ? Number(cursor) : 0,
-    timeoutMillis: Math.min(seconds, LONG_POLL_SECONDS.max) * 1000,
+    timeoutMillis: mustNotWait ? 0 : Math.min(seconds, LONG_POLL_SECONDS.max) * 1000,
   };
 }
 
@@ -332,7 +335,7 @@ function headOf(
   if (from !== 'now' && !isTimeout) {
     const ending = span.isLast ? ':c' : span.isUpToDate ? '' : ':p';
     headers.etag = `"${stream.id}:${span.start}:${offset}${ending}"`;
-    if (exchange.header('if-none-match')?.includes(headers.etag)) status = 304;
+    if (asSent(exchange.header('if-none-match') ?? '').includes(headers.etag)) status = 304;
   }
   return [status, headers];
 }

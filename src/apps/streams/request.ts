@@ -78,8 +78,15 @@ export function producerIn(exchange: Exchange): Producer | null {
 export function expectedTailIn(exchange: Exchange): Position | null {
   const text = exchange.header('if-match');
   if (text === undefined || text === '*') return null;
-  return parseOffset(text.replace(/^"(?:\d+:\d+:)?([\d_]+)(?::[cp])?"$/, '$1'), 'if-match');
+  return parseOffset(asSent(text).replace(/^"(?:\d+:\d+:)?([\d_]+)(?::[cp])?"$/, '$1'), 'if-match');
 }
+
+/**
+ * Returns ETags as this server has sent them. A proxy that compresses a response changes its ETag: nginx and Varnish put
+ * `W/` before it, and Apache and lighttpd add the name of the encoding, as in `"…-gzip"`. The tag still names the same
+ * records.
+ */
+export const asSent = (etags: string): string => etags.replace(/(?:W\/)?"([\d:_cp]+)(?:-[a-z]+)?"/g, '"$1"');
 
 /** Parses the two `stream-retention-*` headers, in which 0 means no limit. Returns null if both are absent. */
 export function retentionIn(exchange: Exchange): Retention | null {

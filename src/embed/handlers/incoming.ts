@@ -62,7 +62,6 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
 const MAX_UNTAKEN_BYTES = 16 * 1024;
 
 class FetchResponder implements Responder {
-  readonly needsLength: boolean;
   readonly #request: Request;
   readonly #resolve: Resolve;
   readonly #connection: NodeConnection | null;
@@ -72,12 +71,6 @@ class FetchResponder implements Responder {
   #isClosed = false;
 
   constructor(request: Request, resolve: Resolve, connection: NodeConnection | null) {
-    // HTTP/1.0 has no chunked responses, and needs a length. A `Request` does not reveal its HTTP version, so treat the
-    // header `Connection: close` as a sign of HTTP/1.0. nginx sends that header when it proxies with HTTP/1.0.
-    this.needsLength =
-      connection === null
-        ? request.headers.get('connection')?.toLowerCase() === 'close'
-        : connection.request.httpVersion !== '1.1';
     this.#request = request;
     this.#resolve = resolve;
     this.#connection = connection;

@@ -208,7 +208,6 @@ function ownHeaders(headers: ResponseHeaders): ResponseHeaders {
 }
 
 const withOwnHeaders = (responder: Responder): Responder => ({
-  needsLength: responder.needsLength,
   respond: (status, headers, body, isLast) => responder.respond(status, ownHeaders(headers), body, isLast),
   begin: (status, headers, length) => responder.begin(status, ownHeaders(headers), length),
   write: (chunk) => responder.write(chunk),

@@ -19,7 +19,6 @@ function listen(handler: Handler, name: string, isFlowing = true) {
     begin: () => {},
     write: (chunk) => written.push(chunk) > 0 && reader.isFlowing,
     end: () => {},
-    needsLength: false,
     abort: () => assert.fail('aborted'),
   };
   const text = (): string => written.join('');

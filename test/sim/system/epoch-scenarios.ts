@@ -30,7 +30,7 @@ const request = (handler: Handler, method: string, target: string, headers: Resp
     void handler.handle({
       ...{ via: 'http', method, path: `/v1/stream/${name}`, query, body: Buffer.from(body), caller: ANYBODY },
       ...{ isAborted: false, onAbort: null, onDrain: null, respond, begin: respond, write: () => false, end() {} },
-      ...{ needsLength: false, abort() {} },
+      ...{ abort() {} },
       header: (wanted) => (wanted === 'content-type' ? 'text/plain' : headers[wanted]),
     });
   });

@@ -82,10 +82,6 @@ export class Call implements Exchange, RequestEvents {
     return this.#host.via;
   }
 
-  get needsLength(): boolean {
-    return this.#responder.needsLength;
-  }
-
   header(name: string): string | undefined {
     return this.#head.headers.get(name);
   }

@@ -31,11 +31,6 @@ export interface Exchange {
    * The handler must check, with `may` (access.ts), that these rights allow the request.
    */
   readonly caller: Caller;
-  /**
-   * Whether `begin` must be given the body's length. For example, an HTTP/1.0 client needs the length to notice that a
-   * body was cut off. A response of server-sent events needs no length, even if this is true.
-   */
-  readonly needsLength: boolean;
   /** Whether the connection was lost before the response was complete. */
   readonly isAborted: boolean;
   /** Called once, when `isAborted` becomes true. */
@@ -47,7 +42,8 @@ export interface Exchange {
   /** Sends a whole response. Text is sent as UTF-8. The body is left out for HEAD, 204 and 304. */
   respond(status: number, headers: ResponseHeaders, body?: Uint8Array | string): void;
   /**
-   * Begins a response whose body is written in chunks. `length` is the body's total size in bytes, if known. The port
+   * Begins a response whose body is written in chunks. `length` is the body's total size in bytes. Only server-sent
+   * events may leave it out. The port
    * may delay the headers until the first chunk is written.
    */
   begin(status: number, headers: ResponseHeaders, length?: number): void;

@@ -19,8 +19,6 @@ export interface RequestHead {
  * after the response is complete or the connection is lost.
  */
 export interface Responder {
-  /** Whether `begin` must be given the body's length, for example because the client speaks HTTP/1.0. */
-  readonly needsLength: boolean;
   /**
    * Sends a whole response. `body` is null for a response that never has a body: HEAD, 204 or 304. If `isLast` is true,
    * the connection is closed afterwards.

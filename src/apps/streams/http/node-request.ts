@@ -15,7 +15,6 @@ import { addHeader, type RequestEvents, type RequestHead, type Responder } from 
 export const MAX_PIPELINED = 16;
 
 export class NodeResponder implements Responder {
-  readonly needsLength: boolean;
   events!: RequestEvents;
   readonly #response: ServerResponse;
   /**
@@ -24,8 +23,7 @@ export class NodeResponder implements Responder {
    */
   readonly #socket: Socket;
 
-  constructor({ socket, httpVersion }: IncomingMessage, response: ServerResponse) {
-    this.needsLength = httpVersion !== '1.1';
+  constructor({ socket }: IncomingMessage, response: ServerResponse) {
     this.#socket = socket;
     this.#response = response;
   }

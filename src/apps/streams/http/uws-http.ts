@@ -28,13 +28,6 @@ const LINGER_MILLIS = 100;
 const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => [Number(code), `${code} ${text}`]));
 
 class UwsResponder implements Responder {
-  /**
-   * `begin` must be given the body's length, unless the body consists of server-sent events.
-   *
-   * Without a length, this class has to write extra empty lines into the body, to find out whether the library has sent
-   * all queued data (see `begin`). Server-sent events tolerate such lines, but any other body would be corrupted.
-   */
-  readonly needsLength = true;
   events!: RequestEvents;
   /**
    * Null once the response is complete or the connection is lost. The library throws if a response is used after that.
