@@ -36,6 +36,8 @@ export interface Access {
   readonly security?: Security | undefined;
   /** The caller's zone. Blobs are read from scribes in the same zone, as long as those answer fast enough. */
   readonly zone?: string | undefined;
+  /** The id that the caller gives itself in its handshakes. It grants no right. */
+  readonly callerId?: string;
   /** True if the links are for reading data blobs. A scribe's addon then serves them, without its event loop. */
   readonly readsDataBlobs?: boolean;
   /**

@@ -56,7 +56,12 @@ export async function connectTo(
   { signal, ...timeouts }: Pick<ConnectionOptions, 'responseTimeoutMillis'> & { signal?: AbortSignal } = {},
 ): Promise<Connection> {
   const transport = await selectTransport('ws', access.security);
-  const identity = { role: 'client', id: 'observer', key: callerKey(access.security), address: null } as const;
+  const identity = {
+    role: 'client',
+    id: access.callerId ?? 'observer',
+    key: callerKey(access.security),
+    address: null,
+  } as const;
   const controller = new AbortController();
   const abort = (): void => controller.abort();
   signal?.throwIfAborted();

@@ -21,13 +21,14 @@ import type { Message, PeerKey } from '../../core/messages.ts';
 import { isNonVoter, membersOf, votersOf } from '../../core/quorum.ts';
 import { whySuperseded } from '../../core/scribe/superseded.ts';
 import { scribeTiming } from '../../core/timing.ts';
-import type {
-  Configuration,
-  EntryId,
-  Index,
-  LoggedConfiguration,
-  MembershipState,
-  ScribeMember,
+import {
+  type Configuration,
+  type EntryId,
+  type Index,
+  type LoggedConfiguration,
+  lastIndex,
+  type MembershipState,
+  type ScribeMember,
 } from '../../core/types.ts';
 import { Links } from '../../net/links/links.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
@@ -49,7 +50,7 @@ import { type IndexRange, JournalStore } from './log-store.ts';
 import type { ScribeNodeOptions } from './options.ts';
 import { NO_LEADER_HEARD, ScribeReadiness } from './readiness.ts';
 import { ArchiveMark } from './retention/archive-mark.ts';
-import { Holds } from './retention/holds.ts';
+import { Holds, REPAIRING_SCRIBE } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
 import { StallWatch } from './stall-watch.ts';
 import { WorkerSearch } from './worker-search.ts';
@@ -341,6 +342,8 @@ export class ScribeLog implements HostedLog {
    * be lost.
    */
   #send(to: PeerKey, message: Message): boolean {
+    if (message.kind === 'readReply' && message.batches.length > 0)
+      this.#holds.sent(to, lastIndex(message.batches.at(-1)!));
     const isHeldBack = message.kind === 'appendReply' && !this.#blobs.repair.hasCaughtUp && this.#isJoining();
     if (!isHeldBack) return this.#links.send(to, message);
     this.#blobs.missed(); // starts fetching the missing blobs from the other scribes
@@ -372,8 +375,9 @@ export class ScribeLog implements HostedLog {
         linkDown: (from) => this.#linkDown(from),
         message: (from, message) => this.#receive(from, message),
         moving: (from) => this.#driver.step({ kind: 'moving', from }),
-        client: (link, _client, protocol) => {
-          const backend = { ...diskRequests, blobs: new BlobService(this.#blobs), status: () => this.status() };
+        client: (link, client, protocol) => {
+          const blobs = new BlobService(this.#blobs, client.id === REPAIRING_SCRIBE);
+          const backend = { ...diskRequests, blobs, status: () => this.status() };
           this.#blobs.nativeReads?.serve(link);
           return openClientConnection(link, backend, protocol);
         },
@@ -398,12 +402,16 @@ export class ScribeLog implements HostedLog {
   #receive(from: PeerKey, message: Message): void {
     if (message.kind === 'configurationNotice' && from.startsWith('worker:') && this.#stopsFor(message.configuration))
       return;
+    if (message.kind === 'read')
+      this.#holds.reads(from, message.prev.index, {
+        lastIndex: message.asOf?.index,
+        isScribe: from.startsWith('scribe:'),
+      });
     this.#driver.step({ kind: 'message', from, message });
     this.#leaderWatch.observe(this.#driver.core);
     this.hasFollowed ||= message.kind === 'append';
     this.#blobs.logChanged();
     this.#noteCommitted();
-    if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
     // If the entries that this scribe needs were dropped, or its configuration is unreadable, the log alone cannot
     // bring it up to date. It needs a snapshot, which `missed` starts to fetch from the other scribes.
     if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();

@@ -138,7 +138,7 @@ export class WorkerNode implements LogService {
    */
   readonly failed: Promise<unknown>;
   readonly #options: WorkerParts['options'];
-  readonly #access: Required<Omit<Access, 'keepTo' | 'readsDataBlobs'>>;
+  readonly #access: Required<Omit<Access, 'keepTo' | 'readsDataBlobs' | 'callerId'>>;
   /**
    * The TLS credentials of this worker. Other ports that this package opens for the worker use them too.
    * @internal

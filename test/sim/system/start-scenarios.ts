@@ -197,8 +197,8 @@ export const START_MUTANTS: readonly SystemMutant[] = [
   }),
   mutant("a reader's hold ends with the configured retention", 'slowCopiers', 'source-lost', {
     file: 'node/scribe/retention/plan.js',
-    find: 'logBytes >= limit',
-    replace: 'logBytes >= 3 * retention.bytes',
+    find: 'facts.longHolds.some(needsLog)',
+    replace: 'false',
   }),
   mutant('a replay holds only what it has yet to read', 'slowCopiers', 'source-lost', {
     file: 'ops/operator/control/log-source.js',

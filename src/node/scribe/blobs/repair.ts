@@ -47,6 +47,7 @@ import {
   type Verification,
 } from '../../../wire/objects.ts';
 import type { Chunk } from '../../../wire/snapshot.ts';
+import { REPAIRING_SCRIBE } from '../retention/holds.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
 import type { DataBlobRetention } from './data-blob-retention.ts';
 import type { BlobKeeper, KeeperOptions } from './keeper.ts';
@@ -144,7 +145,7 @@ export class BlobRepair {
       return store.files.folder.shard !== 0 && !hasGrown && this.hasCaughtUp;
     };
     this.rounds = new RepairRounds(alarms, (isNextSoon) => this.#round(isNextSoon), isIdle);
-    this.#links = new Peers(access, this.rounds.signal);
+    this.#links = new Peers({ ...access, callerId: REPAIRING_SCRIBE }, this.rounds.signal);
     void this.#scrub();
   }
 

@@ -123,8 +123,11 @@ export class BlobService {
   readonly #chunks: IncomingChunks;
   /** The last entry of the snapshot that this link has read most recently; null if it has read none. */
   #heldIndex: number | null = null;
+  readonly #isScribe: boolean;
 
-  constructor(store: BlobStore) {
+  /** @param isScribe - Whether the link is that of another scribe. */
+  constructor(store: BlobStore, isScribe: boolean) {
+    this.#isScribe = isScribe;
     this.#store = store;
     this.#chunks = new IncomingChunks(store.labels, store.keeper);
   }
@@ -245,7 +248,7 @@ export class BlobService {
   #hold(id: BlobId): void {
     if (typeof id !== 'string') return;
     this.#heldIndex = this.#store.labels.find(id)?.snapshot?.id.index ?? this.#heldIndex;
-    if (this.#heldIndex !== null) this.#store.options.holds.reads(this, this.#heldIndex);
+    if (this.#heldIndex !== null) this.#store.options.holds.reads(this, this.#heldIndex, { isScribe: this.#isScribe });
   }
 
   /**

@@ -491,7 +491,7 @@ export class LogStart {
     return {
       logStart,
       snapshots,
-      holds: holds.indexes,
+      ...holds.indexes,
       archived,
       maxUnarchivedBytes,
       unarchivedBytes: log.sizes.after(archived),

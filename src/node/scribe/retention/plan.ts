@@ -26,6 +26,8 @@ import type { Retention } from '../../../wire/objects.ts';
  * next, the log grows by less than it has copied.
  */
 const HOLD_LIMIT = { bytes: 256 * 1024 * 1024, retentions: 8, snapshots: 4 };
+/** The limit for another scribe. A sick scribe must not fill the disks of the healthy ones, and it keeps what it has got. */
+const SCRIBE_HOLD_LIMIT = { bytes: 0, retentions: 3, snapshots: 3 / 4 };
 /** At most this many snapshots are kept only because a reader is still reading them. */
 const MAX_HELD = 2;
 
@@ -67,6 +69,8 @@ export interface RetentionFacts<Kept extends KeptSnapshot> extends Unarchived {
    * snapshot, so it is listed with the snapshot's index.
    */
   readonly holds: readonly Index[];
+  /** Those of the `holds` whose readers are no scribes. */
+  readonly longHolds: readonly Index[];
   /** The first entry that the disk cannot read; infinite if there is none. */
   readonly firstDamaged: Index;
   readonly isShortOfSpace: boolean;
@@ -87,9 +91,10 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
     if (isShortOfSpace || !isReached) return true;
     if (index > awaited) return false;
     if (facts.crowdsOutDataBlobs === true || (retention.bytes === 0 && retention.millis === 0)) return true;
-    const isHeld = holds.some((hold) => logStart <= hold && hold < index);
-    const limit = Math.max(HOLD_LIMIT.bytes, HOLD_LIMIT.retentions * retention.bytes, HOLD_LIMIT.snapshots * bytes);
-    if (isHeld) return logBytes >= limit;
+    const needsLog = (hold: Index): boolean => logStart <= hold && hold < index;
+    const limit = facts.longHolds.some(needsLog) ? HOLD_LIMIT : SCRIBE_HOLD_LIMIT;
+    if (holds.some(needsLog))
+      return logBytes >= Math.max(limit.bytes, limit.retentions * retention.bytes, limit.snapshots * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
   };
   // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. A repair

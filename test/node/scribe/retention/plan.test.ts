@@ -28,6 +28,7 @@ const facts = (snapshots: KeptSnapshot[], more: Facts): RetentionFacts<KeptSnaps
   logStart: 10,
   snapshots,
   holds: [],
+  longHolds: more.holds ?? [],
   archived: Number.POSITIVE_INFINITY,
   unarchivedBytes: 0,
   maxUnarchivedBytes: 5000,
@@ -49,6 +50,7 @@ test("a reader's hold keeps the log up to a limit that grows with the size of th
   const old = { ageMillis: 5000, logBytes: 299 };
   assert.equal(startOf([at(20, old)], { holds: [19] }), null);
   assert.equal(startOf([at(20, old)], { holds: [9, 20] }), 20, 'one is lost already, the other has passed');
+  assert.equal(startOf([at(20, { logBytes: 300 })], { holds: [19], longHolds: [] }), 20, 'a scribe gets less');
   const logBytes = 256 * 2 ** 20;
   assert.equal(startOf([at(20, { logBytes: logBytes - 1 })], { holds: [19] }), null, 'whatever the retention is');
   assert.equal(startOf([at(20, { logBytes })], { holds: [19] }), 20);
@@ -104,13 +106,27 @@ test('a hold expires when its reader stops reading, and sooner when its link has
   let now = 0;
   const holds = new Holds({ now: () => now });
   for (const reader of ['stuck', 'gone', 'busy']) holds.reads(reader, reader.length);
+  now = 1000;
   holds.left('gone');
-  assert.deepEqual(holds.indexes, [5, 4, 4]);
+  assert.deepEqual(holds.indexes.holds, [5, 4, 4]);
   now = 30_000;
   holds.reads('busy', 7);
-  assert.deepEqual(holds.indexes, [5, 7]);
+  assert.deepEqual(holds.indexes.holds, [5, 7]);
   now = 60_000;
-  assert.deepEqual(holds.indexes, [7]);
+  assert.deepEqual(holds.indexes.holds, [7]);
+});
+
+test("a server's hold ends when it has been sent all that it wants, and a quick reader gets a short grace", () => {
+  let now = 0;
+  const holds = new Holds({ now: () => now });
+  holds.reads('worker', 1, { lastIndex: 9, isScribe: false });
+  holds.reads('scribe', 2, { lastIndex: 9, isScribe: true });
+  now = 100;
+  holds.sent('scribe', 8);
+  holds.sent('worker', 9);
+  assert.deepEqual(holds.indexes, { holds: [1, 2], longHolds: [1] });
+  now = 200;
+  assert.deepEqual(holds.indexes, { holds: [2], longHolds: [] });
 });
 
 test('the size of the log after an entry follows appends and truncations', () => {
