@@ -14,7 +14,7 @@
 
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { systemClock } from '../../base/clock.ts';
-import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
 import { lazily } from '../../base/shortage.ts';
@@ -519,10 +519,14 @@ export class Client implements LogService {
   ): Promise<Answer> {
     this.#checkOpen();
     return await this.#calls.start<Answer>(options, (call) => {
+      /** The workers that could not reach what this read needs, such as the archive. Another worker may reach it. */
+      const unable: string[] = [];
       const attempt = async (): Promise<void> => {
         if (call.settled) return;
+        let connection: Connection | undefined;
         try {
-          const connection = near?.connection() ?? (await this.#finder.connection());
+          connection = near?.connection() ?? (await this.#finder.connection());
+          if (unable.includes(connection.address)) connection = (await this.#finder.besides(unable)) ?? connection;
           if (call.settled) return;
           const sent = repeats === 'once' ? [{ call }] : [];
           const encode = (request: number) => encodeRequest(build(request, call.remainingMillis));
@@ -530,6 +534,14 @@ export class Client implements LogService {
           check?.(answer, connection);
           call.resolve(answer);
         } catch (error) {
+          if (
+            connection !== undefined &&
+            repeats === 'at-will' &&
+            isScriptoriumError(error) &&
+            error.code === 'UNREACHABLE'
+          )
+            if (unable.includes(connection.address)) unable.length = 0;
+            else unable.push(connection.address);
           call.retry(error, this.#backoff.next(), () => void attempt());
         }
       };

@@ -208,6 +208,17 @@ export class LeaderFinder {
     return this.#isNamed;
   }
 
+  /**
+   * Resolves with an open connection to a worker that is not among `addresses`, or with null if there is none. The client
+   * stays with its worker for all other requests.
+   */
+  async besides(addresses: readonly string[]): Promise<Connection | null> {
+    const current = await this.connection();
+    return (
+      [current, ...this.#standbys.all].find(({ address, isOpen }) => isOpen && !addresses.includes(address)) ?? null
+    );
+  }
+
   closeWhenIdle(): void {
     this.#closed = true;
     this.#connected?.closeWhenIdle();
@@ -435,6 +446,10 @@ class StandbyConnections {
   constructor(known: KnownWorkers, open: Open) {
     this.#known = known;
     this.#open = open;
+  }
+
+  get all(): Iterable<Connection> {
+    return this.#connections.values();
   }
 
   take(address: string): Connection | undefined {

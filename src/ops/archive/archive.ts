@@ -133,6 +133,19 @@ export class Archive {
     return shard === this.shard ? this : new Archive(this.#store, this.clusterId, this.#key, this.#guard, shard);
   }
 
+  /**
+   * Looks for this archive by listing, as a restore does. Call it once something has been archived. Resolves with what is
+   * wrong, or with null. A store can keep and return every object, and still list them wrongly, or not at all.
+   */
+  async whyNotFound(signal?: AbortSignal): Promise<string | null> {
+    const remedy = 'use a store whose listings work, and allow the worker to list it';
+    if (!(await clustersIn(this.#store, signal)).includes(this.clusterId))
+      return `a listing of ${this.#store.url} does not show the folder of this cluster; ${remedy}`;
+    const lister = this.lister(signal);
+    const first = (await firstOf(lister.segments())) ?? (await firstOf(lister.snapshots()));
+    return first === undefined ? `a listing of ${this.url} shows none of the archived objects; ${remedy}` : null;
+  }
+
   /** Returns a `Lister` for the names of this archive's objects. No request is sent until the lister is used. */
   lister(signal?: AbortSignal): Lister {
     const store = this.#store;

@@ -50,6 +50,19 @@ async function asks(client: Client, worker: ScriptedWorker): Promise<void> {
 }
 
 describe('standby connections', () => {
+  test('a read that its worker cannot reach the data for goes to another worker, and the client stays', async () => {
+    await using first = await ScriptedWorker.start();
+    await using second = await ScriptedWorker.start();
+    await using client = await linked(first, second);
+    const read = client.read(Uint8Array.of(1));
+    const refused = await first.request();
+    refused.answer({ ...REFUSAL, code: 'UNREACHABLE', request: refused.request.request, leader: null });
+    const { request, answer } = await second.request();
+    answer({ kind: 'queryReply', request: request.request, result: Uint8Array.of(7) });
+    assert.deepEqual([...(await read)], [7]);
+    await asks(client, first);
+  });
+
   test('R9: a client fails over to a standby connection without a new handshake', async () => {
     const first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();

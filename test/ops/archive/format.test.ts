@@ -226,3 +226,15 @@ test('a key file', async (context) => {
       await assert.rejects(readKeyFile(wrong), { code: 'BAD_OPTION' });
   });
 });
+
+test('an archive notices a store that keeps its objects, but does not list them', async (context) => {
+  const { folder, archive } = temporaryArchive();
+  await archive.putSegment(SEGMENT);
+  assert.equal(await archive.whyNotFound(), null);
+  const store = openStore(folder);
+  const unlisted = new Archive(store, CLUSTER);
+  context.mock.method(store, 'list', async function* () {});
+  assert.match((await unlisted.whyNotFound()) ?? '', /shows none of the archived objects/);
+  context.mock.method(store, 'folders', async () => []);
+  assert.match((await unlisted.whyNotFound()) ?? '', /does not show the folder of this cluster/);
+});

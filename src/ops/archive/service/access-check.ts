@@ -10,6 +10,8 @@
  * The leader does not look only at the workers that are connected now. With tiering, or once a worker was found to use
  * another store, the log lists the workers (archive-workers.ts). No data blob leaves the scribes unless the leader's
  * store has the mark of every listed worker.
+ *
+ * The leader also checks, once, that a restore would find the archive in its store.
  */
 
 import { createHash } from 'node:crypto';
@@ -29,7 +31,7 @@ import type { Archive } from '../archive.ts';
 import { dataBlobKey, markKey } from '../format/names.ts';
 import { type Survey, sharingWorkerIn, workersToList } from './archive-workers.ts';
 import { keyState, type OwnArchive } from './open.ts';
-import { archiveStats, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
+import { archiveStats, FAILING_ARCHIVE, UNLISTED_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
 const POLL_MILLIS = 2000;
 /**
@@ -60,6 +62,13 @@ export class ArchiveAccessCheck {
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #open: (setting: ArchiveSetting) => Archive;
+  /** Whether this leader knows that the archive has some of the cluster's history. */
+  readonly #hasArchived: () => boolean;
+  /** The URL at which this worker has found the archive as a restore would. */
+  #foundAt: string | null = null;
+  /** The number of consecutive polls that have not found it. */
+  #notFoundPolls = 0;
+  #whyNotFound: string | null = null;
   readonly #task: PeriodicTask;
   /** The number of consecutive polls that have found a problem. */
   #failedPolls = 0;
@@ -73,7 +82,13 @@ export class ArchiveAccessCheck {
   /** The clock time since which `check` has been failing, or Infinity if its last call succeeded. */
   #failingSince = Infinity;
 
-  constructor(worker: BuiltInContext, own: OwnArchive, open: (setting: ArchiveSetting) => Archive) {
+  constructor(
+    worker: BuiltInContext,
+    own: OwnArchive,
+    open: (setting: ArchiveSetting) => Archive,
+    hasArchived: () => boolean,
+  ) {
+    this.#hasArchived = hasArchived;
     this.#worker = worker;
     this.#own = own;
     this.#open = open;
@@ -90,7 +105,7 @@ export class ArchiveAccessCheck {
     const why =
       unconfirmed.length > 0
         ? `read access to the archive is not confirmed for ${unconfirmed.join(', ')}`
-        : (error?.message ?? listingError?.message ?? apart ?? doubt);
+        : (error?.message ?? listingError?.message ?? apart ?? doubt ?? this.#whyNotFound);
     this.#failingSince = why === null ? Infinity : Math.min(this.#failingSince, systemClock.now());
     if (systemClock.now() - this.#failingSince < GRACE_POLLS * POLL_MILLIS) return why === null;
     throw new ScriptoriumError('STORE_FAILED', `no data blob leaves the scribes: ${why}`);
@@ -144,6 +159,22 @@ export class ArchiveAccessCheck {
     if (hasLasted && !leads)
       alarms.raise(UNREACHABLE_ARCHIVE, 'the worker cannot use the archive store', { cause: why });
     else alarms.clear(UNREACHABLE_ARCHIVE);
+    await this.#lookForArchive(mayOpen && leads ? setting : null);
+  }
+
+  async #lookForArchive(setting: ArchiveSetting | null): Promise<void> {
+    const { alarms, signal } = this.#worker;
+    let why: string | null = null;
+    if (setting !== null && setting.url !== this.#foundAt && this.#hasArchived()) {
+      why = await this.#open(setting)
+        .whyNotFound(signal)
+        .catch((error: Error) => error.message);
+      if (why === null) this.#foundAt = setting.url;
+    }
+    this.#whyNotFound = why;
+    this.#notFoundPolls = why === null ? 0 : this.#notFoundPolls + 1;
+    const hasLasted = this.#notFoundPolls >= GRACE_POLLS;
+    alarms.update(UNLISTED_ARCHIVE, hasLasted ? 'a restore would not find the archive' : null, { cause: why });
   }
 
   /**

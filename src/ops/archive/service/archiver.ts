@@ -83,7 +83,12 @@ class Archiver implements BuiltInService {
     this.#worker = worker;
     // Only shard 0 takes an archive from a worker's options. The other shards follow its setting.
     this.#own = worker.shard === 0 ? own : { ...own, wanted: null };
-    this.#accessCheck = new ArchiveAccessCheck(worker, this.#own, (setting) => this.#open(setting));
+    this.#accessCheck = new ArchiveAccessCheck(
+      worker,
+      this.#own,
+      (setting) => this.#open(setting),
+      () => (this.#uploader?.progress.index ?? 0) > 0,
+    );
   }
 
   checkAlarms(): void {

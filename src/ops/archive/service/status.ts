@@ -84,6 +84,14 @@ export const FAILING_ARCHIVE: AlarmKind = {
   remedy: 'fix what the error names',
 };
 
+export const UNLISTED_ARCHIVE: AlarmKind = {
+  code: 'unlisted-archive',
+  severity: 'bad',
+  scope: 'cluster',
+  costs: 'the archive is written, but nothing could be restored from it',
+  remedy: 'fix what the error names, or move the archive with `scriptorium archive set`',
+};
+
 export const UNREACHABLE_ARCHIVE: AlarmKind = {
   code: 'unreachable-archive',
   severity: 'warning',
