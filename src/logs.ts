@@ -19,6 +19,7 @@ export type {
   FollowOptions,
   NamedLog,
   ReadOptions,
+  TrimOptions,
 } from './apps/logs/client/named-log.ts';
 export { type ListOptions, NamedLogs } from './apps/logs/client/named-logs.ts';
 export type { NamedRecord, PrefixFollowOptions } from './apps/logs/client/prefix-follower.ts';
@@ -30,6 +31,7 @@ export type { RecordId, RecordPlace } from './apps/logs/format/epochs.ts';
 export type { GroupStatus } from './apps/logs/format/groups.ts';
 export type { Cursor, CursorMove } from './apps/logs/format/operations.ts';
 export type { LogRecord, LogStatus } from './apps/logs/format/queries.ts';
+export type { LogReader } from './apps/logs/format/readers.ts';
 export type { Retention } from './apps/logs/format/tiers.ts';
 export { NAMED_LOGS } from './apps/logs/module.ts';
 export * from './base/errors.ts';

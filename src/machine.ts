@@ -43,6 +43,7 @@ export type {
   SettingsOf,
   SettingsOption,
   SettingsSchema,
+  ShardKey,
   StoredEventOf,
   Successor,
   Synchronous,

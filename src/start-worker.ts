@@ -27,6 +27,7 @@ const MODULES = {
   telemetry: lazily(() => import('./apps/typed/telemetry/service.ts')),
   logs: lazily(() => import('./apps/logs/server/server.ts')),
   archiver: lazily(() => import('./ops/archive/service/archiver.ts')),
+  placement: lazily(() => import('./apps/typed/server/placement.ts')),
   worker: lazily(() => import('./node/worker/node.ts')),
 };
 
@@ -60,7 +61,7 @@ export interface WorkerNodeOptions extends BareWorkerOptions {
    */
   readonly flushing?: { readonly flushBytes?: number; readonly flushMillis?: number } | undefined;
   /**
-   * For a shard of a named machine: the events of other machines that it receives.
+   * For a shard of a named machine: its place in the machine, and the events of other machines that it receives.
    * @internal
    */
   readonly receiving?: Receiving | undefined;
@@ -108,7 +109,19 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
   const logs = { load: async () => (await MODULES.logs()).logsServiceWith(options.flushing) };
   const { receiving } = options;
   const deliveries = receiving && { deliveries: (await importDeliveries()).deliveriesServiceWith(receiving) };
-  const services = { logs, ...BUILT_IN_SERVICES, ...deliveries, archive: await archiveService(options.archive) };
+  const { memoryBytes } = Object(options.machine) as { readonly memoryBytes?: number };
+  const place = {
+    ...(receiving && { position: receiving.position, shards: receiving.shards }),
+    ...(memoryBytes !== undefined && { memoryBytes }),
+  };
+  const placement = { load: async () => (await MODULES.placement()).placementServiceWith(place) };
+  const services = {
+    logs,
+    placement,
+    ...BUILT_IN_SERVICES,
+    ...deliveries,
+    archive: await archiveService(options.archive),
+  };
   // Import the worker only when it is needed. A program that uses only the client also loads this file, through the
   // package's entry point. Such a program may be bundled, and the worker's thread pool fails to load in a bundle.
   const { WorkerNode } = await MODULES.worker();

@@ -79,7 +79,7 @@ class Servers implements AsyncDisposable {
     model.firstIndex += count;
     // An append with an unknown outcome could still land in a log that was deleted and created again.
     if (model.count > 0 || this.#uncertain.has(model))
-      return await this.logOf(model).truncatePrefix(model.firstIndex - 1);
+      return void (await this.logOf(model).truncatePrefix(model.firstIndex - 1));
     await this.logOf(model).delete();
     model.firstIndex = 1;
     model.nextIndex = 1;

@@ -13,7 +13,12 @@ import { statsOf } from '../../net/status/services.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import { type Sharded, sharded } from '../../node/client/sharded.ts';
 import type { ServiceFactory } from '../../node/worker/service.ts';
-import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
+import {
+  type MachineClient,
+  machineClient,
+  type ShardedMachineClient,
+  wholeMachine,
+} from '../typed/client/machine-client.ts';
 import type { Machine, SettingsOf } from '../typed/format/definition.ts';
 import { releaseOf } from '../typed/release/release.ts';
 import type { TimersStatus } from '../typed/timers/status.ts';
@@ -64,7 +69,9 @@ export interface TestCluster<Of extends Machine = Machine, Entries extends TestM
   /** Each named machine as the set of its shards. A machine without the option `shards` is also its only shard. */
   readonly machines: {
     readonly [Name in keyof Entries]: Sharded<TestShard<MachineOfEntry<Entries[Name]>>> &
-      ('shards' extends keyof Entries[Name] ? unknown : TestShard<MachineOfEntry<Entries[Name]>>);
+      ('shards' extends keyof Entries[Name]
+        ? ShardedMachineClient<MachineOfEntry<Entries[Name]>>
+        : TestShard<MachineOfEntry<Entries[Name]>>);
   };
   /** The typed client. It keeps working after `killLeader`, `restart` and `deploy`. */
   readonly client: MachineClient<Of>;
@@ -180,14 +187,17 @@ export async function testCluster<
     const all: TestShard[] = [];
     for (let position = 0; position < shards; position++) {
       const shard = firstShard + position;
-      const receiving = { receives, position, shards };
+      const receiving = { receives, name, position, shards };
       const own = await servers.addShard(release, { shard, receiving });
       const client = await Client.connect({ workers: own.addresses, shard });
       clients.push(client);
       await open(own, client);
       all.push({ ...machineClient(client), service: client, killLeader: () => faults.run(() => own.killLeader()) });
     }
-    return { ...(shards === 1 && all[0]), ...sharded(name, all) };
+    return wholeMachine(
+      sharded(name, all),
+      all.map((shard) => shard.service),
+    );
   };
   const machines: Record<string, unknown> = {};
   try {

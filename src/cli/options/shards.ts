@@ -24,6 +24,10 @@ export const oneShard = shardName({ description: 'Act on this shard of a named m
 export const someShards = shardName({
   description: 'Act on this shard of a named machine, like seats/3, or on each shard of a machine in turn, like seats.',
 });
+export const keyedShard = shardName({
+  description:
+    'Call this shard of a named machine, like seats/3, or the shard of this machine that holds the key, like seats.',
+});
 export const watchedShard = shardName({
   description: 'Show only this shard, like billing or seats/3, in full detail.',
 });

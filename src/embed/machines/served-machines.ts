@@ -358,7 +358,7 @@ export class ServedMachines {
     const { options, log, tell } = this.#options;
     const { memoryBytes, resourceLimits } = this.#quotas[this.#machines.indexOf(progress)]!;
     const { receives = [], shards } = wanted;
-    const receiving = { receives, position, shards };
+    const receiving = { receives, name: wanted.name, position, shards };
     const shard = firstShard + position;
     const share = port.share('worker', shard);
     tell?.(wanted.name, position, { kind: 'waiting', why: 'its thread is starting' });

@@ -74,7 +74,7 @@ export class Runner {
   readonly #isCopy: boolean;
   readonly #results = new ResultWriter();
   readonly #thrown = new ThrownErrors();
-  readonly #sessions = new Sessions();
+  readonly #sessions: Sessions;
   #appliedIndex = 0;
   /** The marks of restores that this runner has applied. */
   readonly #restores: { readonly mark: RestoreMark; readonly entry: Entry }[] = [];
@@ -90,8 +90,12 @@ export class Runner {
    */
   lastCommandIndex = 0;
 
-  /** @param isCopy - True for a temporary second copy of the state, which serves no clients. */
-  constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation, isCopy = false) {
+  /**
+   * @param isCopy - True for a temporary second copy of the state, which serves no clients.
+   * @param memoryBytes - The memory quota of the state, if it has one.
+   */
+  constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation, isCopy = false, memoryBytes?: number) {
+    this.#sessions = new Sessions(memoryBytes);
     this.#isCopy = isCopy;
     this.#machine = machine;
     this.#crashLocation = crashLocation;

@@ -41,6 +41,8 @@ const MAX_SPAN = 256 * 1024;
  * sessions still detect repeated calls.
  */
 export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
+/** In a shard with a quota, the kept results take at most this share of it. */
+const MEMORY_SHARE = 1 / 8;
 /** An answer leaves out any result that is larger than this. The command is still not applied twice. */
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
 /** Consecutive equal results of up to this size share one copy. */
@@ -103,10 +105,16 @@ export class Sessions {
   #preserved: Map<Session, Session> | null = null;
   #tableBytes = 0;
   #resultsBytes = 0;
+  readonly #maxResultsBytes: number;
   #lastKept: Uint8Array = NO_BYTES;
   readonly #active = new RecentCount(ACTIVE_MILLIS);
   /** The timestamp of the entries that are being applied. Only `measureBounds` depends on it. */
   nowMillis = 0;
+
+  /** @param memoryBytes - The memory that the table lives in. */
+  constructor(memoryBytes = Number.POSITIVE_INFINITY) {
+    this.#maxResultsBytes = Math.min(MAX_RESULTS_BYTES, memoryBytes * MEMORY_SHARE);
+  }
 
   get size(): number {
     return this.#sessions.size;
@@ -229,7 +237,7 @@ export class Sessions {
     while (session.answers.length < position) session.answers.push(undefined);
     session.answers[position] = answer;
     this.#resultsBytes += answer.results?.length ?? 0;
-    if (this.#resultsBytes > MAX_RESULTS_BYTES) this.#dropResults();
+    if (this.#resultsBytes > this.#maxResultsBytes) this.#dropResults();
   }
 
   /** Returns a copy of the results. Successive calls with the same short result, such as OK, share one copy. */
@@ -252,7 +260,7 @@ export class Sessions {
     }
   }
 
-  /** Drops results until a quarter of MAX_RESULTS_BYTES is free, so that this scan is seldom needed. */
+  /** Drops results until a quarter of their room is free, so that this scan is seldom needed. */
   #dropResults(): void {
     for (const session of this.#sessions.values()) {
       for (const [position, answer] of session.answers.entries()) {
@@ -260,7 +268,7 @@ export class Sessions {
         this.#preserve(session);
         this.#resultsBytes -= answer.results.length;
         session.answers[position] = { firstIndex: answer.firstIndex, count: answer.count, results: null };
-        if (this.#resultsBytes <= (MAX_RESULTS_BYTES * 3) / 4) return;
+        if (this.#resultsBytes <= (this.#maxResultsBytes * 3) / 4) return;
       }
     }
   }

@@ -328,7 +328,7 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   crashLocation = new CrashLocation(task.crashLocation);
   if (task.notes !== undefined) crashLocation.notes = new EntryNotes(task.notes);
   if (task.isCopy) meter.kind = 'copy';
-  runner = new Runner(machine, crashLocation, task.isCopy);
+  runner = new Runner(machine, crashLocation, task.isCopy, task.memoryBytes ?? undefined);
   running = machine;
   noteHowSnapshotsAreTaken();
   return outcomeOf(machine);

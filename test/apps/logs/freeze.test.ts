@@ -55,7 +55,7 @@ test('any change that the copy on write misses fails the snapshot, and the opera
     machine = twin;
   }
   assert.deepEqual([...failed].sort(), ['the consumer groups', 'the data blobs', 'the named logs', 'the streams']);
-  assert.equal(kinds.size, 12);
+  assert.equal(kinds.size, 15);
 });
 
 test('version 5 does not freeze, and its snapshots are restored by both versions', () => {

@@ -156,7 +156,7 @@ test('a group fails with RANGE_GONE until it skips unacknowledged records that w
   await (await take(2))[0].ack();
   await log.truncatePrefix(1);
   assert.equal((await group.status())?.trimmed, 0);
-  await log.truncatePrefix(4);
+  await log.truncatePrefix(4, { dropUnread: true });
   await assert.rejects(take(1), { code: 'RANGE_GONE' });
   await assert.rejects(group.consume().next(), { code: 'RANGE_GONE' });
   assert.equal(await group.skipTrimmed(), 3);
@@ -280,7 +280,7 @@ test('the status lists stopped groups first, and then the groups that lag most',
   const small = local.logs.log('small');
   await small.append(job(1));
   await small.group('slow').create();
-  await small.truncatePrefix(1);
+  await small.truncatePrefix(1, { dropUnread: true });
   const lines = describeGroups(await groupSummary((query) => local.service.read(query))());
   assert.deepEqual(lines.toSpliced(3, 17), [
     'group slow of small: lag 1, 0 pending, STOPPED: 1 trimmed before being processed; call skipTrimmed()',

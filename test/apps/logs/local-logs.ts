@@ -100,11 +100,11 @@ export class LocalLogs {
   }
 
   snapshot(): Buffer {
-    return Buffer.concat([...this.#pieces()].flatMap((piece) => [Buffer.from(`${piece.length} `), piece]));
+    return Buffer.concat([...this.pieces()].flatMap((piece) => [Buffer.from(`${piece.length} `), piece]));
   }
 
   /** Replaces the state machine by a new one that is restored from a snapshot, and restarts the server. */
-  restart(pieces = this.#pieces()): void {
+  restart(pieces = this.pieces()): void {
     this.#machine = this.#create(undefined);
     this.#machine.restore?.(pieces);
     this.server.stop();
@@ -113,7 +113,7 @@ export class LocalLogs {
 
   /** Takes a backup, and returns a function that simulates a restore of the cluster from that backup. */
   backUp(): (holds?: boolean) => void {
-    const pieces = this.#pieces();
+    const pieces = this.pieces();
     const lastIndex = this.index;
     return (holds = false) => {
       this.restart(pieces.map((piece) => piece.slice()));
@@ -122,7 +122,7 @@ export class LocalLogs {
     };
   }
 
-  #pieces(): Uint8Array[] {
+  pieces(): Uint8Array[] {
     return Array.from(this.#machine.snapshot?.() ?? [], (piece) => new Uint8Array(piece));
   }
 }

@@ -113,6 +113,18 @@ export class RandomOperations {
         log: 'marked',
         mark: { lane: 1 + Math.floor(this.#sequence / 5), sequence: 1 + (this.#sequence++ % 5) },
       };
+    if (this.#hasMarks && random.chance(0.1))
+      return random.pick<Operation>([
+        { kind: OPERATION.hold, log, cursor },
+        {
+          kind: OPERATION.setCursor,
+          log,
+          fence: 0,
+          cursor: { name: 'slow', position: 1 },
+          basedOn: { log: random.pick(LOGS), logId: 0, index: 1 },
+        },
+        { kind: OPERATION.truncatePrefix, log, fence: 0, upTo: firstIndex + 2, dropUnread: true },
+      ]);
     return random.pick<Operation>([
       append,
       append,
@@ -125,6 +137,7 @@ export class RandomOperations {
         fence: 0,
         upTo: firstIndex + random.integer(-3, 3) + 3 * Number(firstIndex < 3),
       },
+      { kind: OPERATION.truncatePrefix, log: random.pick(QUEUES), fence: 0, upTo: random.integer(0, 50) },
       { kind: OPERATION.acquire, log: 'lock' },
       { kind: OPERATION.releaseHold },
       { kind: TIER_OPERATION.setRetention, log, fence: 0, retention: random.pick([{}, { maxBytes: 40_000 }]) },

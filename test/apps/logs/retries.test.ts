@@ -76,7 +76,7 @@ test('a waiting consumer wakes when a retry is due', async () => {
 test('a waiting record that is trimmed stops the group until it is skipped', async () => {
   const { local, log, group, fail } = await withJobs(4);
   await fail(3, 500);
-  await log.truncatePrefix(2);
+  await log.truncatePrefix(2, { dropUnread: true });
   await assert.rejects(group.receive(), { code: 'RANGE_GONE' });
   assert.deepEqual([await group.skipTrimmed(), (await group.status())?.floor], [2, 2]);
   local.now += 500;

@@ -338,7 +338,10 @@ test('a retried dead letter that both logs have dropped causes RANGE_GONE until 
   const { local, log, group } = await withJobs(2);
   await workOff(group, () => fail('IO_ERROR'));
   await group.retryDeadLetters();
-  await Promise.all([log.truncatePrefix(1), local.logs.log('failed').truncatePrefix(2)]);
+  await Promise.all([
+    log.truncatePrefix(1, { dropUnread: true }),
+    local.logs.log('failed').truncatePrefix(2, { dropUnread: true }),
+  ]);
   await assert.rejects(group.receive(), { code: 'RANGE_GONE' });
   assert.deepEqual([await group.skipTrimmed(), await workOff(group)], [1, '2×1']);
 });

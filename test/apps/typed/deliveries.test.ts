@@ -2,13 +2,15 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { z } from 'zod';
+import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { DELIVERIES_LOG } from '../../../src/apps/logs/format/names.ts';
 import { OPERATION, type Operation, STATUS } from '../../../src/apps/logs/format/operations.ts';
-import { decodeRead, encodeRead } from '../../../src/apps/logs/format/queries.ts';
+import { decodeRead, encodeRead, LOG_STATUS, QUERY, STATUS_QUERY } from '../../../src/apps/logs/format/queries.ts';
 import { deliveriesOf } from '../../../src/apps/typed/deliveries/client.ts';
 import { DELIVER, START } from '../../../src/apps/typed/deliveries/format.ts';
 import { checkReceives, type Receive } from '../../../src/apps/typed/deliveries/options.ts';
 import { deliveriesService } from '../../../src/apps/typed/deliveries/service.ts';
+import { encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
 import { encodeValue } from '../../../src/apps/typed/values/index.ts';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { nextTurn } from '../../../src/base/clock.ts';
@@ -35,8 +37,9 @@ const billingThat = (hasBug: boolean) =>
     name: 'billing',
     state: () => ({ charged: [] as string[] }),
     commands: (command) => ({
-      charge: command(z.object({ tenant: z.string(), seat: z.string() }), ({ charged }, { seat }) => {
+      charge: command(z.object({ tenant: z.string(), seat: z.string() }), ({ charged }, { seat }, { emit }) => {
         charged.push(seat);
+        emit('receipts', seat);
         if (seat === 'free') throw new Refusal('FREE');
         if (seat === 'odd' && hasBug) throw new Error('an odd seat');
       }),
@@ -69,6 +72,7 @@ class Shards {
 
   charged = (position = 0) => this.receivers[position]!.query('charged')[1] as string[];
   undelivered = () => this.receivers[0]!.records(DELIVERIES_LOG).map((text) => JSON.parse(text));
+  holds = () => LOG_STATUS.decode(this.senders[0]!.machine.read(STATUS_QUERY.encode('held'))).cursors;
   deliveries = () => deliveriesOf(this.receivers[0]!.service);
 
   async untilCharged(...expected: readonly string[]): Promise<void> {
@@ -92,12 +96,17 @@ class Shards {
       { client, alarms, signal, isLeader: () => isLeader, loggedMillis: () => this.nowMillis },
       {
         receives: receive === null ? [] : [receive],
+        name: 'billing',
         position,
         shards: this.receivers.length,
         machines: {
           find: async () =>
             this.senders.length > 0 ? { firstShard: this.firstShard, shards: this.senders.length } : null,
-          connect: async (shard) => ({ read: (...call) => this.#read(shard, ...call), close: async () => {} }),
+          connect: async (shard) => ({
+            read: (...call) => this.#read(shard, ...call),
+            propose: async (command) => ({ index: 0, result: this.senders[shard - this.firstShard]!.apply(command)! }),
+            close: async () => {},
+          }),
         },
       },
     );
@@ -128,6 +137,7 @@ class Shards {
     options?.signal?.throwIfAborted();
     const sender = this.senders[shard - this.firstShard];
     if (sender === undefined) throw new Error('no such shard');
+    if (query[0] !== QUERY.read) return sender.machine.read(query);
     return sender.machine.read(encodeRead({ ...decodeRead(query), limit: 5 }));
   }
 }
@@ -182,6 +192,38 @@ describe('a delivery', () => {
     assert.deepEqual(shards.charged(other), []);
   });
 
+  test('holds the events that it has yet to run against a trim', async (t) => {
+    const shards = new Shards(t);
+    const trim = () => shards.senders[0]!.operate({ kind: OPERATION.truncatePrefix, log: 'held', fence: 0, upTo: 9 });
+    const untilHeldAt = (index: number) =>
+      until(`the hold at ${index}`, async () => {
+        shards.nowMillis += 1000;
+        return shards.holds().get('delivery:billing') === index || undefined;
+      });
+    const first = shards.lead();
+    await untilHeldAt(0);
+    first.stepDown();
+    shards.hold('a', 'b');
+    trim();
+    shards.lead();
+    await shards.untilCharged('a', 'b');
+    await untilHeldAt(2);
+    trim();
+    assert.deepEqual(shards.senders[0]!.records('held'), []);
+  });
+
+  test('continues the trace of the call that has emitted the event', async (t) => {
+    const shards = new Shards(t);
+    const trace = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
+    const call = { name: 'hold', key: '', input: encodeValue({ tenant: 'acme', seat: 'a' }), annotations: { trace } };
+    shards.senders[0]!.apply(encodeCalls(TYPED_COMMAND.calls, [call]));
+    shards.hold('b');
+    shards.lead();
+    await shards.untilCharged('a', 'b');
+    const receipts = new NamedLogs(shards.receivers[0]!.service).log('receipts');
+    assert.deepEqual(await Promise.all([1, 2].map((index) => receipts.traceparentOf({ index }))), [trace, undefined]);
+  });
+
   test('records a refusal and goes on', async (t) => {
     const shards = new Shards(t);
     shards.hold('a', 'free', 'b');
@@ -230,7 +272,13 @@ describe('a delivery', () => {
       'events that were trimmed',
       (shards) => {
         shards.hold('x', 'y');
-        shards.senders[0]!.operate({ kind: OPERATION.truncatePrefix, log: 'held', fence: 0, upTo: 4 });
+        shards.senders[0]!.operate({
+          kind: OPERATION.truncatePrefix,
+          log: 'held',
+          fence: 0,
+          upTo: 4,
+          dropUnread: true,
+        });
       },
       /record 3 of held was dropped/,
       4,
@@ -298,6 +346,7 @@ describe('a delivery', () => {
     await leader.alarm('stuck-delivery', /without seats:held/);
     assert.equal(await skip(), true);
     await leader.quiet();
+    await until('the end of the hold', async () => shards.holds().size === 0 || undefined);
     shards.hold('c');
     failOver(RECEIVE);
     await leader.alarm('stuck-delivery', /was ended/);

@@ -90,7 +90,8 @@ test('a client of a machine whose shards are served by different processes', asy
   });
 
   await context.test('is told to name a shard, and can still print, copy and await the machine', async () => {
-    for (const field of ['commands', 'queries', 'watch', 'logs', 'failedTimers'] as const)
+    await assert.rejects(seats.queries.view(undefined, PATIENT), { code: 'BAD_OPTION', message: /give view no key/ });
+    for (const field of ['logs', 'failedTimers'] as const)
       assert.throws(() => seats[field], { code: 'BAD_OPTION', message: /seats has 2 shards; use `\.shard\(key\)/ });
     assert.equal(inspect({ ...seats }), inspect(await Promise.resolve(seats)));
   });

@@ -167,6 +167,19 @@ describe('the session table', () => {
     assert.equal((call(2, max, 0) as KeptAnswer).results?.length, MAX_KEPT_ANSWER_BYTES);
   });
 
+  test('keeps results only within a share of the memory that it lives in', () => {
+    const table = new Sessions(8 * MAX_KEPT_ANSWER_BYTES);
+    const headers = [1, 2].map((session) => ({ session, key: 5, sequence: 1, firstOpen: 1, count: 1 }));
+    for (const header of headers) {
+      table.open(header.session, 5);
+      table.applied(header, 9, Buffer.alloc(MAX_KEPT_ANSWER_BYTES * 0.6, header.session));
+    }
+    assert.deepEqual(
+      headers.map((header) => (table.begin(header) as KeptAnswer).results !== null),
+      [false, true],
+    );
+  });
+
   test("C01: keeps a command's result however large the other results of its call are", () => {
     const table = new Sessions();
     const header = { session: 1, key: 5, sequence: 1, firstOpen: 1, count: 4 };

@@ -86,7 +86,7 @@ test('alarms for a failed timer, a stopped group and a lost token file last unti
   const group = logs.log('orders').group('mail');
   await logs.log('orders').appendBatch([Buffer.from('1'), Buffer.from('2')]);
   await group.receive({ max: 1 });
-  await logs.log('orders').truncatePrefix(2);
+  await logs.log('orders').truncatePrefix(2, { dropUnread: true });
   const codes = ['failed-timers', 'stopped-group', 'unusable-file'];
   for (const code of codes) await finds(contacts, code);
   await until('the metrics to have them', async () => {

@@ -7,6 +7,7 @@
 import { isBytes } from '../../../base/bytes.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import {
+  BOOLEAN,
   checkArgument,
   FUNCTION,
   INDEX,
@@ -26,6 +27,7 @@ import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
 import { type Cursor, type CursorMove, type Fenced, NAME, OPERATION, type Operation } from '../format/operations.ts';
 import { LOG_STATUS, type LogRecord, type LogStatus, type Page, STATUS_QUERY } from '../format/queries.ts';
+import { type LogReader, READERS, READERS_QUERY } from '../format/readers.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import type { Crowd } from './crowd.ts';
@@ -56,6 +58,16 @@ export interface FenceOptions {
   readonly basedOn?: RecordPlace | RecordId;
 }
 
+/** Options of `truncatePrefix` and `setRetention`. */
+export interface TrimOptions extends FenceOptions {
+  /**
+   * Also drops the records that a consumer group, a cursor or a delivery has yet to read. Such a reader then gets
+   * RANGE_GONE.
+   * @defaultValue false: those records stay until all readers have passed them
+   */
+  readonly dropUnread?: boolean;
+}
+
 /** Options of `append` and `appendBatch`. */
 export interface AppendOptions extends FenceOptions {
   /**
@@ -68,6 +80,9 @@ export interface AppendOptions extends FenceOptions {
    * A cursor to set atomically with the append. The call rejects with CURSOR_MOVED if:
    * - `cursor.from` is given, and differs from the stored position;
    * - `cursor.from` is not given, and the new position is not after the stored one.
+   *
+   * Give the cursor the name of the log that it reads, or pass the record at its position as `basedOn`. The cursor then
+   * holds that log against trims and retention.
    */
   readonly cursor?: CursorMove;
 }
@@ -127,6 +142,7 @@ const checkRetention = optionsCheck<Retention>({ maxAgeMillis: integer(1), maxBy
 const RECORD = rule('a record, or its logId and index', (value) => typeof value === 'object');
 const FENCE_RULES = { fence: integer(0), basedOn: RECORD };
 const checkFenceOptions = optionsCheck<FenceOptions>(FENCE_RULES);
+const checkTrimOptions = optionsCheck<TrimOptions>({ ...FENCE_RULES, dropUnread: BOOLEAN });
 const checkAppendOptions = optionsCheck<AppendOptions>({
   at: INDEX,
   ...FENCE_RULES,
@@ -232,6 +248,12 @@ export class NamedLog<Value = Uint8Array> {
     return basedOn === undefined ? { log, fence } : { log, fence, basedOn: this.#baseOf(basedOn) };
   }
 
+  #trimming(options: TrimOptions): Fenced & { readonly dropUnread?: true } {
+    checkTrimOptions(options);
+    const { dropUnread, ...others } = options;
+    return dropUnread === true ? { ...this.#fenced(others), dropUnread } : this.#fenced(others);
+  }
+
   #refuse(error: unknown): Promise<number> {
     return this.#access.changes.refuse(this.name, error);
   }
@@ -257,7 +279,9 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Stores a reader's position under a name. `status` returns all cursors. Position 0 removes the cursor.
+   * Stores a reader's position under a name. `status` returns all cursors. Position 0 removes the cursor. Trims and
+   * retention keep the records after the position: those of this log, or of the log of `basedOn` if that is the record
+   * at `position`.
    * @example await orders.setCursor('mailer', 3);
    * @throws FULL if there would be too many logs, or more than 10,000 cursors in this log; FENCED, LOG_DELETED,
    * BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
@@ -273,28 +297,31 @@ export class NamedLog<Value = Uint8Array> {
 
   /**
    * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
+   * Records that one of the `readers` has yet to read are dropped only when it has passed them. Resolves with their
+   * number, which is 0 if the trim is complete.
    * @example await orders.truncatePrefix(100);
    * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
-    await this.#change(() => {
+  async truncatePrefix(index: number, options: TrimOptions = {}): Promise<number> {
+    return await this.#change(() => {
       checkArgument('index', index, POSITION);
-      return { kind: OPERATION.truncatePrefix, upTo: index, ...this.#fenced(options) };
+      return { kind: OPERATION.truncatePrefix, upTo: index, ...this.#trimming(options) };
     });
   }
 
   /**
    * Sets the age, the size, or both, beyond which old records are dropped. Replaces the log's previous retention; `{}`
-   * keeps all records. `status` shows the current retention.
+   * keeps all records. `status` shows the current retention. A record stays while one of the `readers` has yet to read
+   * it.
    * @example await orders.setRetention({ maxAgeMillis: 7 * 86_400_000, maxBytes: 2 ** 30 });
    * @throws FENCED, LOG_DELETED, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async setRetention(retention: Retention, options: FenceOptions = {}): Promise<void> {
+  async setRetention(retention: Retention, options: TrimOptions = {}): Promise<void> {
     await this.#change(() => {
       checkRetention(retention);
-      return { kind: TIER_OPERATION.setRetention, retention, ...this.#fenced(options) };
+      return { kind: TIER_OPERATION.setRetention, retention, ...this.#trimming(options) };
     });
   }
 
@@ -339,7 +366,7 @@ export class NamedLog<Value = Uint8Array> {
    * Resolves with the W3C `traceparent` of the traced call that has caused an event, so that a reader can continue the
    * trace. `work` does that by itself. Resolves with undefined if the record is no event of a typed state machine, if
    * its call was not sampled, or if the context was dropped: the cluster keeps those of at least the last 32,768 traced
-   * events. Concurrent calls share one request.
+   * events, or fewer in a shard with less than 512 MiB. Concurrent calls share one request.
    * @param record - A record or message of this log, or a dead letter of one of its groups.
    * @example for await (const record of orders.read()) console.log(await orders.traceparentOf(record));
    * @throws BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -358,6 +385,16 @@ export class NamedLog<Value = Uint8Array> {
    */
   async groups(): Promise<readonly string[]> {
     return NAMES.decode(await this.#access.read(GROUP_NAMES_QUERY.encode(this.name)));
+  }
+
+  /**
+   * Resolves with the consumer groups and cursors that hold this log against trims and retention, the slowest first, and
+   * at most 1,000.
+   * @example for (const { kind, name, position } of await orders.readers()) console.log(kind, name, position);
+   * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  async readers(): Promise<readonly LogReader[]> {
+    return READERS.decode(await this.#access.read(READERS_QUERY.encode(this.name)));
   }
 
   /**

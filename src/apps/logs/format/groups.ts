@@ -273,8 +273,7 @@ export const GROUP_NAMES_QUERY = tagged(GROUP_QUERY.names, NAME_FIELD);
 /** The state of a consumer group. */
 export interface GroupStatus {
   /**
-   * Every record up to this index was acknowledged or has a dead letter, so `truncatePrefix(floor)` is safe for the
-   * group.
+   * Every record up to this index was acknowledged or has a dead letter, so the group holds only the later records.
    */
   readonly floor: number;
   /** Number of records that the group has yet to finish, including `pending` and `trimmed`. */

@@ -14,6 +14,9 @@
  *   releaseHold     no fields; ends the hold of a restored cluster, during which nothing expires
  *   mark            u64 lane, u64 sequence: belongs to the next operation, and comes before its `basedOn`. Since
  *                   version 6 (see `SequenceMark`).
+ *   dropUnread      no fields: belongs to the next operation, a `truncatePrefix` or `setRetention`, and comes between
+ *                   its `mark` and its `basedOn`. Since version 7.
+ *   hold            log name, cursor: like `setCursor`, but needs no fence, and keeps a cursor at 0. Since version 7.
  *
  * A cursor is a name and a `u64 position`. The interfaces `Fenced`, `Append` and `CursorMove` below explain `fence`,
  * `at` and `from`. An omitted number is written as 0, and an omitted cursor is written with an empty name.
@@ -41,7 +44,14 @@ import {
   readStreamOperation,
   type StreamOperation,
 } from './streams.ts';
-import { encodeTierOperation, isTierKind, isTierOperation, readTierOperation, type TierOperation } from './tiers.ts';
+import {
+  encodeTierOperation,
+  isTierKind,
+  isTierOperation,
+  readTierOperation,
+  TIER_OPERATION,
+  type TierOperation,
+} from './tiers.ts';
 import { LOGS_VERSION } from './versions.ts';
 
 export { NAME, NAME_OR_NOTHING };
@@ -55,6 +65,8 @@ export const OPERATION = {
   basedOn: 6,
   releaseHold: 7,
   mark: 8,
+  dropUnread: 9,
+  hold: 10,
 } as const;
 /** The outcome of an operation. Every status but `done` is a refusal, and means that the operation had no effect. */
 export const STATUS = {
@@ -134,11 +146,19 @@ export interface Append extends Fenced {
   readonly records: NewRecords;
 }
 
+export interface TruncatePrefix extends Fenced {
+  readonly kind: typeof OPERATION.truncatePrefix;
+  readonly upTo: number;
+  /** Drops the records even if a reader holds them. */
+  readonly dropUnread?: true;
+}
+
 export type Operation =
   | Append
   | GroupOperation
   | (Fenced & { readonly kind: typeof OPERATION.delete })
-  | (Fenced & { readonly kind: typeof OPERATION.truncatePrefix; readonly upTo: number })
+  | TruncatePrefix
+  | { readonly kind: typeof OPERATION.hold; readonly log: string; readonly cursor: Cursor }
   | (Fenced & { readonly kind: typeof OPERATION.setCursor; readonly cursor: Cursor })
   | (LaneChange & { readonly kind: typeof OPERATION.acquire })
   | { readonly kind: typeof OPERATION.releaseHold }
@@ -151,7 +171,8 @@ export const isLaneChange = (operation: Operation): operation is Operation & Lan
 export interface Answer {
   readonly status: number;
   /**
-   * - On success: the index of an append's first record, or the new fence after `acquire`.
+   * - On success: the index of an append's first record, the new fence after `acquire`, or the number of records
+   *   that a trim has left to readers.
    * - On a refusal: the number that caused it. Depending on `status`, that is the log's next index, the log's fence,
    *   the cursor's position, or the limit that was reached.
    */
@@ -183,6 +204,10 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
     writer.u64(mark!.sequence);
     return Buffer.concat([writer.written(), encodeOperation(change, memory)]);
   }
+  if ('dropUnread' in operation) {
+    const { dropUnread: _, ...change } = operation;
+    return Buffer.concat([Uint8Array.of(OPERATION.dropUnread), encodeOperation(change, memory)]);
+  }
   if ('basedOn' in operation) {
     const { basedOn, ...change } = operation;
     return Buffer.concat([
@@ -198,7 +223,7 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
   const writer = new ByteWriter(memory);
   writer.u8(operation.kind);
   writer.ascii(operation.log);
-  if (operation.kind !== OPERATION.acquire) writer.u64(operation.fence);
+  if ('fence' in operation) writer.u64(operation.fence);
   switch (operation.kind) {
     case OPERATION.append:
       writer.u64(operation.at);
@@ -211,6 +236,7 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
       writer.u64(operation.upTo);
       break;
     case OPERATION.setCursor:
+    case OPERATION.hold:
       writeCursor(writer, operation.cursor);
       break;
   }
@@ -293,14 +319,23 @@ const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
 
 function readOperation(reader: ByteReader, version: number): Operation {
   const kind = reader.u8();
-  if (kind !== OPERATION.mark || version < 6) return readUnmarked(kind, reader);
+  if (kind !== OPERATION.mark || version < 6) return readUnmarked(kind, reader, version);
   const mark = { lane: reader.u64(), sequence: reader.u64() };
-  const operation = readUnmarked(reader.u8(), reader);
+  const operation = readUnmarked(reader.u8(), reader, version);
   if (!isLaneChange(operation)) throw new Error(`operation ${operation.kind} cannot have a sequence mark`);
   return Object.assign(operation, { mark });
 }
 
-function readUnmarked(kind: number, reader: ByteReader): Operation {
+function readUnmarked(kind: number, reader: ByteReader, version: number): Operation {
+  if (kind === OPERATION.hold && version >= 7) return { kind, log: reader.ascii(NAME), cursor: readCursor(reader) };
+  if (kind !== OPERATION.dropUnread || version < 7) return readWithBase(kind, reader);
+  const operation = readWithBase(reader.u8(), reader);
+  if (operation.kind !== OPERATION.truncatePrefix && operation.kind !== TIER_OPERATION.setRetention)
+    throw new Error(`operation ${operation.kind} drops no records`);
+  return Object.assign(operation, { dropUnread: true } as const);
+}
+
+function readWithBase(kind: number, reader: ByteReader): Operation {
   if (kind !== OPERATION.basedOn) return readFieldsOf(kind, reader);
   const basedOn = RECORD_ID.read(reader);
   const operation = readFieldsOf(reader.u8(), reader);

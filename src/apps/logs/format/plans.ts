@@ -9,6 +9,7 @@
 import * as codec from '../../../wire/codec.ts';
 import { NAME_OR_NOTHING_FIELD } from './names.ts';
 import { QUERY } from './queries.ts';
+import { READER } from './readers.ts';
 import { EXTENTS, LOG_IDENTITY, MOVE, RETENTION } from './tiers.ts';
 
 const { bytes, flag, list, struct, tagged, trailing, u32, u64 } = codec;
@@ -66,13 +67,20 @@ const TRIM = struct({
   excessBytes: u64,
   /** The index of the log's newest record. `excessBytes` never drops that record. */
   lastIndex: u64,
+  /** The first record that a reader holds. Neither `beforeMillis` nor `excessBytes` drops that record. */
+  heldIndex: u64,
 });
 export type Trim = codec.ValueOf<typeof TRIM>;
+
+/** A log whose records before `wantedIndex` should be gone, but whose slowest reader still needs some of them. */
+const HELD_LOG = struct({ ...LOG_IDENTITY, wantedIndex: u64, reader: READER });
+export type HeldLog = codec.ValueOf<typeof HELD_LOG>;
 
 export const PLAN = struct({
   flushes: list(u32, FLUSH),
   compactions: list(u32, COMPACTION),
   trims: list(u32, TRIM),
+  held: list(u32, HELD_LOG),
   /** The earliest time at which a record of the visited logs exceeds its maximum age; MAX_SAFE_INTEGER if none will. */
   dueMillis: u64,
   /** Where the next query should continue. Null at the end of the sweep. */
@@ -84,6 +92,7 @@ export const emptyPlan = () => ({
   flushes: [] as Flush[],
   compactions: [] as Compaction[],
   trims: [] as Trim[],
+  held: [] as HeldLog[],
   dueMillis: Number.MAX_SAFE_INTEGER,
   next: null as SweepPosition | null,
 });

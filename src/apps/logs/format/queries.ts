@@ -35,6 +35,7 @@ export const QUERY = {
   list: 4,
   /** Has no fields. The answer is `u8 1` if a `SequenceMark` is accepted, or else `u8 0`. Earlier releases refuse it. */
   acceptsMarks: 5,
+  readers: 6,
   catalog: 16,
   plan: 17,
   flushed: 18,

@@ -16,7 +16,7 @@ export const TIER_OPERATION = { setRetention: 16, openDataBlob: 17, commitDataBl
 /** `stale` means that the state has changed since the leader planned the operation, which therefore had no effect. */
 export const TIER_STATUS = { stale: 16 } as const;
 
-/** How much of a log is kept. Older records are dropped within a few seconds. */
+/** How much of a log is kept. Older records are dropped within a few seconds, once no reader holds them. */
 export interface Retention {
   /**
    * Drops records that were appended more than this many milliseconds ago.
@@ -87,7 +87,8 @@ const OPERATIONS = {
   /** Declares that the runs in `moves` lie back to back in the data blob. Answers with how many moves were accepted. */
   [TIER_OPERATION.commitDataBlob]: struct({ dataBlob: u64, moves: list(u32, MOVE) }),
   /**
-   * Drops the records before `firstIndex`, provided that the log still has this `retention`.
+   * Drops the records before `firstIndex`, provided that the log still has this `retention`, and that no reader holds
+   * one of them.
    *
    * The other fields matter if the record `firstIndex` lies in the middle of an extent, which must then be shortened.
    * The state machine cannot read data blobs, so the leader has read the extent and says where to cut it:

@@ -101,6 +101,8 @@ export class LogServer implements BuiltInService {
 
   checkAlarms(): void {
     updateLogsAlarms(this.#host.alarms, this.#stats, this.#host.isLeader());
+    if (!this.#host.isLeader()) this.#flusher.oldHolds.swept([], 0);
+    this.#flusher.oldHolds.updateAlarm(this.#host.alarms, this.#host.loggedMillis());
   }
 
   status(): ServiceStatus {

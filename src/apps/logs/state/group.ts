@@ -458,6 +458,12 @@ export class Group implements Member {
     return lowest - 1;
   }
 
+  /** The index of the oldest dead letter that was sent back and is not done yet; null if there is none. */
+  get neededLetter(): number | null {
+    for (const letter of this.#sentBack.values()) if (letter > 0) return letter;
+    return null;
+  }
+
   /**
    * Whether the group needs an operator: records were trimmed before it finished them, or a record could not be moved
    * to the dead-letter log. Checking the oldest pending record is enough for the second case: a record that cannot be

@@ -35,6 +35,7 @@ import {
 import { NAME, NAMES } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
 import type { NewRecords } from '../format/out-of-line.ts';
+import type { LogReader } from '../format/readers.ts';
 import type { Retention } from '../format/tiers.ts';
 import {
   ALL_WAITING_RETRIES,
@@ -51,6 +52,8 @@ import { type Items, itemsOf } from './snapshot/version-5.ts';
 /** The part of the table of named logs (table.ts) that groups use. */
 interface Logs {
   readonly version: number;
+  /** No id or token that the entry being applied gives out may be lower than this. */
+  readonly lowestNumber: number;
   readonly ledger: { readonly admitsCopies: boolean };
   readonly streams: { isJson(id: number): boolean; declareJson(name: string): void };
   at(name: string): {
@@ -136,7 +139,7 @@ export class Groups {
 
   apply(operation: GroupOperation, context: EntryContext): Answer {
     const { log } = operation;
-    if (operation.kind === GROUP_OPERATION.open) return this.#open(operation, context);
+    if (operation.kind === GROUP_OPERATION.open) return this.#open(operation);
     if (operation.kind === GROUP_OPERATION.remove) {
       this.#remove(log, ({ name }) => name === operation.group);
       return done(0);
@@ -147,7 +150,7 @@ export class Groups {
     const { records } = this.#logs.at(log);
     switch (operation.kind) {
       case GROUP_OPERATION.receive: {
-        const token = this.#nextNumber(context);
+        const token = this.#nextNumber();
         return done(group.reserve(records, operation.max, token, context.timestampMillis) ? token : 0);
       }
       case GROUP_OPERATION.deadLetter:
@@ -177,6 +180,18 @@ export class Groups {
     this.#byLetterLog ??= this.#indexLetterLogs();
     const groups = this.#byLetterLog.get(name);
     return groups !== undefined && [...groups].some((group) => group.keepsLettersIn(name));
+  }
+
+  /** Yields the groups that hold the log `name`: its own groups, and those that are retrying dead letters from it. */
+  *readersOf(name: string): Generator<LogReader, void> {
+    if (this.#byLog.size === 0) return;
+    for (const group of this.#byLog.get(name) ?? [])
+      yield { kind: 'group', name: group.name, log: name, position: group.floor };
+    this.#byLetterLog ??= this.#indexLetterLogs();
+    for (const group of this.#byLetterLog.get(name) ?? []) {
+      const letter = group.letters.logId === this.#logs.at(name).id ? group.neededLetter : null;
+      if (letter !== null) yield { kind: 'group', name: group.name, log: group.log, position: letter - 1 };
+    }
   }
 
   #indexLetterLogs(): Map<string, Set<Group>> {
@@ -279,7 +294,7 @@ export class Groups {
   }
 
   /** Creates the group, or updates an existing group with the settings that are given. */
-  #open({ log, group: name, from, settings: given }: Open, context: EntryContext): Answer {
+  #open({ log, group: name, from, settings: given }: Open): Answer {
     const found = this.#named(log, name);
     const old = found?.settings ?? DEFAULTS;
     const settings = {
@@ -304,7 +319,7 @@ export class Groups {
     // Do not create a missing log here, because its writer may want to create it as a stream with a content type.
     const { firstIndex, nextIndex } = this.#logs.at(log).records;
     const start = from === FROM_END ? nextIndex : from || firstIndex;
-    const id = this.#nextNumber(context);
+    const id = this.#nextNumber();
     this.#add(new Group(this.#logs, this.#totals, { id, log, name, nextIndex: start, settings }));
     return done(id);
   }
@@ -334,14 +349,9 @@ export class Groups {
     return details.length === 0 ? done(Number(isMoved)) : { ...done(0), details };
   }
 
-  /**
-   * Returns a new number, for use as a group's id or as the token that identifies a consumer's reservation of records.
-   *
-   * A cluster that is restored from a backup must not repeat a number that the original cluster gave out later. Log
-   * indexes jump ahead after a restore, so the number is made at least as high as the index of the current entry.
-   */
-  #nextNumber({ index }: EntryContext): number {
-    this.#lastNumber = Math.max(this.#lastNumber + 1, index);
+  /** Returns a new number, for use as a group's id or as the token of a consumer's reservation of records. */
+  #nextNumber(): number {
+    this.#lastNumber = Math.max(this.#lastNumber + 1, this.#logs.lowestNumber);
     return this.#lastNumber;
   }
 

@@ -6,6 +6,7 @@
  * - records.ts has the records of one log. The newest records are in memory (the tail). Older records have been flushed
  *   to data blobs, and only their locations (the extents) are in memory.
  * - groups.ts has the consumer groups, and streams.ts has what the HTTP protocol Durable Streams adds to a log.
+ * - holds.ts finds the cursors that keep a log from being trimmed.
  * - lanes.ts keeps a client's commands in order while several of them are in flight.
  * - snapshot/ has the formats of snapshots.
  * - tiers/ tracks the data blobs, and plans and applies the work of the leader's flusher.
@@ -36,9 +37,11 @@ import {
   SLICE_LOGS,
   STATUS_QUERY,
 } from '../format/queries.ts';
+import { MAX_LISTED_READERS, READERS, READERS_QUERY } from '../format/readers.ts';
 import { DESCRIBE_QUERY, DESCRIPTION, DUE, DUE_QUERY, STREAM_QUERY } from '../format/streams.ts';
 import type { Extent } from '../format/tiers.ts';
 import { TRACES } from '../format/traces.ts';
+import { bySlowness } from './holds.ts';
 import type { Records } from './records.ts';
 import { measureLogs } from './sizes.ts';
 import { LogTable } from './table.ts';
@@ -87,6 +90,10 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
       return read(table, reader);
     case QUERY.status:
       return status(table, STATUS_QUERY.decode(query));
+    case QUERY.readers:
+      return READERS.encode(
+        [...table.readersOf(READERS_QUERY.decode(query))].sort(bySlowness).slice(0, MAX_LISTED_READERS),
+      );
     case QUERY.list:
       return list(table, LIST_QUERY.decode(query));
     case QUERY.sizes:

@@ -8,8 +8,9 @@
  *
  * Restoring a cluster from an archive can lose the newest entries, the "lost history". Clients may still remember log
  * ids and fences from that history, so these numbers must not be given out again. The table therefore never gives out
- * an id or a fence below the index of the entry that it is applying. A restore makes that index jump far ahead, so ids
- * and fences jump too.
+ * a number below its *origin* plus the index of the entry that it is applying. A restore makes that index jump far
+ * ahead, so the numbers jump too. A machine that is created again begins with the same indexes as before. But its origin
+ * differs, because the origin is the time of the table's first change.
  */
 
 import type { Bound } from '../../../base/alarms/bounds.ts';
@@ -25,15 +26,25 @@ import { MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import { epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
 import { isGroupOperation } from '../format/groups.ts';
 import { DELIVERIES_LOG } from '../format/names.ts';
-import { type Answer, type Append, type Cursor, OPERATION, type Operation, STATUS } from '../format/operations.ts';
+import {
+  type Answer,
+  type Append,
+  type Cursor,
+  OPERATION,
+  type Operation,
+  STATUS,
+  type TruncatePrefix,
+} from '../format/operations.ts';
 import { isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import type { LogsReport } from '../format/queries.ts';
+import type { LogReader } from '../format/readers.ts';
 import { isStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
 import { type Extent, KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
 import { LOGS_VERSION, OLDEST_LOGS_VERSION } from '../format/versions.ts';
 import { boundOfLog, CURSORS, DATA_BLOBS, LOGS } from './bounds.ts';
 import { countWhile } from './count-while.ts';
 import { Groups } from './groups.ts';
+import { CursorHolds } from './holds.ts';
 import { Lanes } from './lanes.ts';
 import { Records } from './records.ts';
 import {
@@ -41,7 +52,9 @@ import {
   HEAD,
   type Head,
   hashOfCursor,
+  hashOfHold,
   hashOfLog,
+  hashOfTrimming,
   misplacedRow,
   ROW,
   type Row,
@@ -62,13 +75,19 @@ export interface NamedRecords extends Lineage {
   /** The last fence that `acquire` has issued for this log; 0 if it has issued none. */
   readonly fence: number;
   readonly cursors: ReadonlyMap<string, number>;
+  /** A trim has asked to drop the records up to this index, but has had to leave some to readers. 0 if none has. */
+  readonly trimIndex: number;
+  /** Whether retention drops records even if a reader holds them. */
+  readonly dropsUnread: boolean;
 }
 
-/** The fields of a log change only through `#change`, and its cursors only through `#moveCursor`. */
+/** The fields of a log change only through `#change`, and its cursors only through the methods below it. */
 interface Log extends NamedRecords, Member {
   readonly name: string;
   records: Records;
   cursors: Map<string, number>;
+  /** See holds.ts. */
+  heldIds: Map<string, number>;
 }
 
 const FORMAT = formatOf('the named logs', (log: Log) => {
@@ -87,18 +106,24 @@ const FORMAT = formatOf('the named logs', (log: Log) => {
     tailIndex: tail.firstIndex,
   } as const;
   const cursors = log.cursors.size === 0 ? NO_CURSORS : new Map(log.cursors);
-  return rowsOfLog(row, cursors, records.extents.copy(), tail.runs());
+  const readers: Row[] = [];
+  for (const [name, heldId] of log.heldIds) readers.push({ kind: 'hold', owner: id, name, heldId });
+  const { trimIndex, dropsUnread } = log;
+  if (trimIndex > 0 || dropsUnread) readers.push({ kind: 'trimming', owner: id, trimIndex, dropsUnread });
+  return rowsOfLog(row, cursors, readers, records.extents.copy(), tail.runs());
 });
 
 function* rowsOfLog(
   log: RowOf<'log'>,
   cursors: ReadonlyMap<string, number>,
+  readers: readonly Row[],
   extents: Iterable<Extent>,
   runs: readonly Run[],
 ): Generator<Row, void> {
   const owner = log.id;
   yield log;
   for (const [name, position] of cursors) yield { kind: 'cursor', owner, name, position };
+  yield* readers;
   for (const extent of extents) yield { kind: 'extent', owner, extent };
   for (const { firstIndex, records } of runs) yield { kind: 'run', owner, firstIndex, records };
 }
@@ -109,6 +134,9 @@ const MAX_LOGS = 2 ** 23;
 const MAX_CURSORS = 10_000;
 const MAX_CURSORS_IN_VERSION_5 = 1000;
 
+/** Keeps the origin, which counts microseconds, and all numbers above it within the safe integers at any time. */
+const ORIGIN_PERIOD_MILLIS = 2 ** 42;
+
 const NO_CURSORS: Map<string, number> = new Map();
 const NOTHING: NamedRecords = {
   id: 0,
@@ -118,6 +146,8 @@ const NOTHING: NamedRecords = {
   records: new Records(new Ledger()),
   fence: 0,
   cursors: NO_CURSORS,
+  trimIndex: 0,
+  dropsUnread: false,
 };
 
 export class LogTable {
@@ -146,6 +176,7 @@ export class LogTable {
   readonly #partitions = new Partitions(FORMAT);
   readonly #names = new SortedNames();
   readonly #lanes = new Lanes();
+  readonly #holds = new CursorHolds();
   readonly #maxCursors: number;
   readonly #mostCursors: Fullest;
   /**
@@ -160,6 +191,8 @@ export class LogTable {
   #lastFence = 0;
   /** The highest id of a log or of an epoch (see ../format/epochs.ts) so far. */
   #lastId = 0;
+  /** See the top of this file. It is 0 before the first change, and before version 7. */
+  #origin = 0;
   #isHeld = false;
   /** The logs changed since the last `takeChanged`; null if no operation was applied since. Not stored in snapshots. */
   #changed: Set<string> | null = null;
@@ -206,6 +239,29 @@ export class LogTable {
     return this.#logs.size;
   }
 
+  /** The lowest id, fence or token that the entry being applied may give out. */
+  get lowestNumber(): number {
+    return this.#origin + this.ledger.index;
+  }
+
+  /** Yields the readers of a log. From version 7 on, they hold it (holds.ts). */
+  *readersOf(name: string): Generator<LogReader, void> {
+    yield* this.groups.readersOf(name);
+    const log = this.#logs.get(name);
+    if (log === undefined) return;
+    if (this.version >= 7) return yield* this.#holds.readersOf(log);
+    for (const [cursor, position] of log.cursors) yield { kind: 'cursor', name: cursor, log: name, position };
+  }
+
+  /** Returns the reader that holds the most records of a log; null if no reader holds the log. */
+  slowestReaderOf(name: string): LogReader | null {
+    let slowest: LogReader | null = null;
+    if (this.version >= 7)
+      for (const reader of this.readersOf(name))
+        if (reader.position < (slowest?.position ?? Infinity)) slowest = reader;
+    return slowest;
+  }
+
   /** Whether the limit on the number of logs allows `count` more. */
   admits(count: number): boolean {
     return this.#logs.size + count <= MAX_LOGS;
@@ -237,12 +293,21 @@ export class LogTable {
    */
   clusterRestored({ holds }: RestoreMark, { index }: EntryContext): void {
     this.#isHeld ||= holds;
-    this.#lastId = Math.max(this.#lastId, index);
-    for (const log of this.#logs.values()) {
-      const firstIndex = log.records.nextIndex;
-      // Never continue the last epoch, even if it is empty here: it may have had records in the lost history.
-      this.#change(log, { epochs: epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex }) });
-    }
+    this.#lastId = Math.max(this.#lastId, this.#origin + index);
+    for (const log of this.#logs.values()) this.#beginEpoch(log);
+  }
+
+  #beginEpoch(log: Log): void {
+    const firstIndex = log.records.nextIndex;
+    // Never continue the last epoch, even if it is empty here: it may have had records in the lost history.
+    this.#change(log, { epochs: epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex }) });
+  }
+
+  /** A machine declares its logs before any entry has told it the time. So their records get their ids from here on. */
+  #setOrigin(timestampMillis: number): void {
+    this.#origin = (timestampMillis % ORIGIN_PERIOD_MILLIS) * 1000 + 1;
+    this.#lastId = Math.max(this.#lastId, this.lowestNumber);
+    for (const log of this.#logs.values()) if (log.records.nextIndex === 1) this.#beginEpoch(log);
   }
 
   /**
@@ -292,9 +357,9 @@ export class LogTable {
    */
   #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
-    // Keep new ids above the entry's index, so that no id of a lost history is reused (see the top of this file).
-    this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
+    if (this.#origin === 0 && this.version >= 7) this.#setOrigin(timestampMillis);
+    this.#lastId = Math.max(this.#lastId, this.lowestNumber);
     if (name === null) return;
     this.#changed.add(name);
     this.streams.expire(name, timestampMillis);
@@ -308,7 +373,7 @@ export class LogTable {
   }
 
   apply(operation: Operation, context: BuiltInEntryContext): Answer {
-    const { index, timestampMillis } = context;
+    const { timestampMillis } = context;
     this.#begin('log' in operation ? operation.log : null, context);
     const deletes = operation.kind === OPERATION.delete || operation.kind === STREAM_OPERATION.delete;
     if (deletes && this.#declared.has(operation.log)) return OWNED;
@@ -326,12 +391,13 @@ export class LogTable {
         if (this.groups.keepLettersIn(operation.log)) return { status: STATUS.onlyDeadLetters, value: 0 };
         return this.#append(operation, timestampMillis);
       case OPERATION.acquire:
-        return this.#acquire(operation.log, index);
+        return this.#acquire(operation.log);
       case OPERATION.setCursor:
-        return this.#setCursor(operation.log, operation.cursor);
+        return this.#setCursor(operation.log, operation.cursor, operation.basedOn);
+      case OPERATION.hold:
+        return this.#hold(operation.log, operation.cursor);
       case OPERATION.truncatePrefix:
-        this.recordsToChange(operation.log)?.truncatePrefix(operation.upTo);
-        break;
+        return this.#truncatePrefix(operation);
       case OPERATION.delete:
         this.#delete(operation.log);
         break;
@@ -359,7 +425,7 @@ export class LogTable {
     return { status: STATUS.done, value };
   }
 
-  #append({ log: name, at, cursor, records }: Append, timestampMillis: number): Answer {
+  #append({ log: name, at, cursor, records, basedOn }: Append, timestampMillis: number): Answer {
     const existing = this.#toChange(name);
     const found = existing ?? NOTHING;
     if (found.isOwned) return OWNED;
@@ -374,7 +440,11 @@ export class LogTable {
     if (refusal !== null) return refusal;
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
-    if (cursor !== null) this.#moveCursor(log, cursor);
+    if (cursor !== null) {
+      // Without `basedOn`, the cursor of an append says which log it reads only by having that log's name.
+      const namedId = log.heldIds.get(cursor.name) ?? this.#logs.get(cursor.name)?.id;
+      this.#moveCursor(log, cursor, this.#baseIdOf(cursor, basedOn) ?? namedId);
+    }
     // `records.isJson` means that the client has validated its records as JSON, which only a JSON stream requires.
     // For any other log, `details: [1]` tells the client that it can skip this validation from now on.
     const wasCheckNeedless = isOutOfLine(records) && records.isJson && !this.streams.isJson(log.id);
@@ -389,30 +459,59 @@ export class LogTable {
     this.streams.renew(log, timestampMillis);
   }
 
-  #acquire(name: string, index: number): Answer {
+  #acquire(name: string): Answer {
     if (this.at(name).isOwned) return OWNED;
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
-    // Keep the fence at or above the entry's index, so that it exceeds all fences of a lost history.
-    this.#lastFence = Math.max(this.#lastFence + 1, index);
+    this.#lastFence = Math.max(this.#lastFence + 1, this.lowestNumber);
     this.#change(log, { fence: this.#lastFence });
     return { status: STATUS.done, value: log.fence };
   }
 
-  #setCursor(name: string, cursor: Cursor): Answer {
+  #setCursor(name: string, cursor: Cursor, basedOn?: RecordId): Answer {
     if (cursor.position === 0 && !this.#logs.has(name)) return DONE;
     const refusal = this.#refusal(this.#logs.get(name), cursor);
     if (refusal !== null) return refusal;
-    this.#moveCursor(this.#open(name), cursor);
+    const log = this.#open(name);
+    this.#moveCursor(log, cursor, this.#baseIdOf(cursor, basedOn) ?? log.heldIds.get(cursor.name) ?? log.id);
     return DONE;
   }
 
-  #setRetention({ log: name, retention }: SetRetention): Answer {
+  /** A cursor that is set to the very record on which its change is based reads that record's log. Returns its id. */
+  #baseIdOf({ position }: Cursor, basedOn: RecordId | undefined): number | undefined {
+    return basedOn?.index === position ? this.at(basedOn.log).id : undefined;
+  }
+
+  #hold(name: string, { name: cursor, position }: Cursor): Answer {
+    if (!this.#logs.has(name)) return DONE;
+    const log = this.#open(name);
+    const refusal = this.#refusal(log, { name: cursor, position: 1 });
+    if (refusal !== null) return refusal;
+    this.#storeCursor(log, cursor, position);
+    this.#storeHold(log, cursor, log.id);
+    return DONE;
+  }
+
+  /** Drops what no reader holds, and answers with the number of other records. The flusher drops those later. */
+  #truncatePrefix({ log: name, upTo, dropUnread }: TruncatePrefix): Answer {
+    const log = this.#toChange(name);
+    if (log === undefined) return DONE;
+    const wanted = Math.min(upTo, log.records.nextIndex - 1);
+    const reader = dropUnread === true ? null : this.slowestReaderOf(name);
+    log.records.truncatePrefix(Math.min(wanted, reader?.position ?? wanted));
+    const held = Math.max(0, wanted + 1 - log.records.firstIndex);
+    if (held > 0) this.#change(log, { trimIndex: Math.max(log.trimIndex, wanted) });
+    return { status: STATUS.done, value: held };
+  }
+
+  #setRetention({ log: name, retention, dropUnread }: SetRetention & Pick<TruncatePrefix, 'dropUnread'>): Answer {
     if (retention === KEEP_ALL && !this.#logs.has(name)) return DONE;
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
-    this.#open(name).records.setRetention(retention);
+    const log = this.#open(name);
+    log.records.setRetention(retention);
+    this.#change(log, { dropsUnread: dropUnread === true && retention !== KEEP_ALL });
     return DONE;
   }
 
@@ -423,7 +522,8 @@ export class LogTable {
     this.#partitions.remove(log);
     log.records.deleted();
     for (const [cursor, position] of log.cursors) this.#count(log, -hashOfCursor(cursor, position));
-    this.#count(log, -hashOfLog(log));
+    for (const [cursor, heldId] of log.heldIds) this.#countHold(log, cursor, heldId, -1);
+    this.#count(log, -hashOfLog(log) - hashOfTrimming(log));
     this.#logs.delete(name);
     this.#names.delete(name);
     this.streams.deleted(log.id);
@@ -463,6 +563,9 @@ export class LogTable {
       records: new Records(this.ledger, id),
       fence: 0,
       cursors: NO_CURSORS,
+      heldIds: NO_CURSORS,
+      trimIndex: 0,
+      dropsUnread: false,
       partition: null,
       slot: 0,
       freezes: 0,
@@ -474,11 +577,11 @@ export class LogTable {
     return log;
   }
 
-  #change(log: Log, changes: Partial<Pick<Log, 'epochs' | 'isClosed' | 'isOwned' | 'fence'>>): void {
-    const before = hashOfLog(log);
+  #change(log: Log, changes: Partial<Omit<NamedRecords, 'id' | 'records' | 'cursors'>>): void {
+    const before = hashOfLog(log) + hashOfTrimming(log);
     this.#partitions.changing(log);
     Object.assign(log, changes);
-    this.#count(log, hashOfLog(log) - before);
+    this.#count(log, hashOfLog(log) + hashOfTrimming(log) - before);
   }
 
   /** Adds to the running checksum of all logs. A log's `records` keep their own part of it up to date. */
@@ -486,13 +589,32 @@ export class LogTable {
     this.ledger.checksumOfLogs.add(ownedBy(id, change));
   }
 
-  #moveCursor(log: Log, { name, position }: Cursor): void {
+  /** The position 0 removes the cursor. Without `heldId`, the cursor goes on holding the log that it held, if any. */
+  #moveCursor(log: Log, { name, position }: Cursor, heldId?: number): void {
+    this.#storeCursor(log, name, position === 0 ? null : position);
+    if (position === 0) this.#storeHold(log, name, null);
+    else if (heldId !== undefined && this.version >= 7) this.#storeHold(log, name, heldId);
+  }
+
+  #storeHold(log: Log, name: string, heldId: number | null): void {
+    const old = log.heldIds.get(name) ?? null;
+    if (old === heldId) return;
+    if (old !== null) this.#countHold(log, name, old, -1);
+    if (heldId === null) return void log.heldIds.delete(name);
+    if (log.heldIds === NO_CURSORS) log.heldIds = new Map();
+    log.heldIds.set(name, heldId);
+    this.#countHold(log, name, heldId, 1);
+  }
+
+  #countHold(log: Log, name: string, heldId: number, sign: 1 | -1): void {
+    this.#count(log, sign * hashOfHold(name, heldId));
+    this.#holds.count(log, heldId, sign);
+  }
+
+  #storeCursor(log: Log, name: string, position: number | null): void {
     const old = log.cursors.get(name);
     if (old !== undefined) this.#count(log, -hashOfCursor(name, old));
-    if (position === 0) {
-      log.cursors.delete(name);
-      return;
-    }
+    if (position === null) return void log.cursors.delete(name);
     if (log.cursors === NO_CURSORS) log.cursors = new Map();
     log.cursors.set(name, position);
     this.#count(log, hashOfCursor(name, position));
@@ -505,6 +627,7 @@ export class LogTable {
     if (this.version < 6) return null;
     return joinFrozen([
       frozenValue(FORMAT.name, HEAD, this.#head),
+      ...(this.#origin === 0 ? [] : [frozenValue(FORMAT.name, ROW, { kind: 'origin', origin: this.#origin })]),
       this.ledger.freeze(),
       this.#partitions.freeze(this.ledger.checksumOfLogs.value),
       this.groups.freeze(),
@@ -563,6 +686,9 @@ export class LogTable {
     let log: Log | null = null;
     for (const row of rows)
       switch (row.kind) {
+        case 'origin':
+          this.#origin = row.origin;
+          break;
         case 'dataBlob':
           this.ledger.addDataBlob(row.id, row.bytes, row.hasOutOfLineValues);
           break;
@@ -575,10 +701,15 @@ export class LogTable {
           break;
         }
         case 'cursor':
+        case 'hold':
+        case 'trimming':
         case 'extent':
         case 'run':
           if (log?.id !== row.owner) throw misplacedRow();
-          if (row.kind === 'cursor') this.#moveCursor(log, row);
+          if (row.kind === 'cursor') this.#storeCursor(log, row.name, row.position);
+          else if (row.kind === 'hold') this.#storeHold(log, row.name, row.heldId);
+          else if (row.kind === 'trimming')
+            this.#change(log, { trimIndex: row.trimIndex, dropsUnread: row.dropsUnread });
           else log.records.restore(row);
           break;
         case 'stream':

@@ -25,6 +25,7 @@ import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import type { Service } from '../../../node/worker/service.ts';
 import { logsServiceWith } from '../../logs/server/server.ts';
 import { FIRST_TYPED_KIND, TYPED_COMMAND, TYPED_QUERY } from '../../typed/format/calls.ts';
+import { PLACE, UNPLACED } from '../../typed/format/placement.ts';
 import type { LogLine } from '../../typed/format/telemetry.ts';
 import type { TypedMachine } from '../../typed/runtime/machine.ts';
 import { queriesService } from '../../typed/server/services.ts';
@@ -76,10 +77,12 @@ export class LocalWorker {
   #isStopping = false;
   #isClosed = false;
 
-  constructor(code: Code, clock: MovableClock) {
+  constructor(code: Code, clock: MovableClock, placement = UNPLACED) {
     this.#code = code;
     this.#clock = clock;
     this.#machine = this.#listened(guarded(() => create(code)));
+    if (placement.shards > 1)
+      guarded(() => this.#machine.apply(PLACE.encode(placement), new Entry(0, TERM, clock.nowMillis)));
     this.#reports = this.#machine.report() as unknown as Reports;
     this.#queries = queriesService({ barrier: async () => {}, readApplied: (query) => this.#readApplied(query) });
     const service: Pick<LogService, 'propose' | 'read' | 'onStop' | 'onClose'> = {

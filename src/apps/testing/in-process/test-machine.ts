@@ -13,6 +13,7 @@ import { encodeSettings } from '../../../base/machine-settings.ts';
 import { ANYTHING, optionsCheck, rule, TIME } from '../../../base/options.ts';
 import { type MachineClient, machineClient } from '../../typed/client/machine-client.ts';
 import type { Machine, SettingsOf } from '../../typed/format/definition.ts';
+import type { Placement } from '../../typed/format/placement.ts';
 import type { LogLine } from '../../typed/format/telemetry.ts';
 import { originOf } from '../../typed/runtime/origin.ts';
 import { LAST_MILLIS, MovableClock, OneAtATime, type TestClock, type Timers } from '../clock.ts';
@@ -153,8 +154,13 @@ export class LocalClock implements TestClock {
 }
 
 /** Starts one machine, or one shard of a machine. */
-export function startLocal<Of extends Machine>(machine: Of, settings: object | undefined, clock: LocalClock) {
-  const worker = new LocalWorker(codeOf(machine, encodeSettings(settings)), clock.movable);
+export function startLocal<Of extends Machine>(
+  machine: Of,
+  settings: object | undefined,
+  clock: LocalClock,
+  placement?: Placement,
+) {
+  const worker = new LocalWorker(codeOf(machine, encodeSettings(settings)), clock.movable, placement);
   const { service } = worker;
   clock.add(worker);
   const close = (): Promise<void> => clock.remove(worker).then(() => worker.close());

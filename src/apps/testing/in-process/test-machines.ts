@@ -3,8 +3,10 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { optionsCheck } from '../../../base/options.ts';
 import { labelOf } from '../../../core/shards.ts';
 import { type Sharded, sharded } from '../../../node/client/sharded.ts';
+import { type ShardedMachineClient, wholeMachine } from '../../typed/client/machine-client.ts';
 import { Follower } from '../../typed/deliveries/follower.ts';
 import { newSourceState } from '../../typed/deliveries/status.ts';
+import { UNPLACED } from '../../typed/format/placement.ts';
 import { OneAtATime, type TestClock } from '../clock.ts';
 import { checkedEntries, type MachineOfEntry, type TestMachineEntries } from '../named-machines.ts';
 import { LocalClock, NOW, startLocal, type TestMachine, type TestMachineOptions } from './test-machine.ts';
@@ -14,7 +16,9 @@ export interface TestMachines<Entries extends TestMachineEntries = TestMachineEn
   /** Each machine as the set of its shards. A machine without the option `shards` is also its only shard. */
   readonly machines: {
     readonly [Name in keyof Entries]: Sharded<TestMachine<MachineOfEntry<Entries[Name]>>> &
-      ('shards' extends keyof Entries[Name] ? unknown : TestMachine<MachineOfEntry<Entries[Name]>>);
+      ('shards' extends keyof Entries[Name]
+        ? ShardedMachineClient<MachineOfEntry<Entries[Name]>>
+        : TestMachine<MachineOfEntry<Entries[Name]>>);
   };
   /** The time of all machines. Each shard's `clock` is this same clock. */
   readonly clock: TestClock;
@@ -49,16 +53,16 @@ export function testMachines<Entries extends TestMachineEntries>(
   let lastShard = 0;
   const started = checkedEntries(machines).map((entry) => ({
     entry,
-    shards: Array.from({ length: entry.shards }, () => ({
+    shards: Array.from({ length: entry.shards }, (_, position) => ({
       shard: ++lastShard,
-      ...startLocal(entry.machine, entry.settings, clock),
+      ...startLocal(entry.machine, entry.settings, clock, { ...UNPLACED, position, shards: entry.shards }),
     })),
   }));
   const followers = started.flatMap(({ entry, shards }) =>
     entry.receives.flatMap((receive) => {
       const from = started.find((other) => other.entry.name === receive.from)!;
       return shards.flatMap(({ service: client }, position) => {
-        const receiver = { client, position, shards: entry.shards, loggedMillis: () => clock.now };
+        const receiver = { client, name: entry.name, position, shards: entry.shards, loggedMillis: () => clock.now };
         return from.shards.map(({ service, shard }, at) => {
           const state = newSourceState(`${labelOf(from.entry, at)}:${receive.event}`);
           return new Follower(receive, receiver, { client: service, shard, firstShard: shard - at }, state);
@@ -66,6 +70,8 @@ export function testMachines<Entries extends TestMachineEntries>(
       });
     }),
   );
+  // The only failure is CLOSED, if the test closes the machines at once.
+  for (const follower of followers) follower.hold().catch(() => {});
   async function deliver(): Promise<void> {
     for (let round = 0; round < MAX_ROUNDS; round++) {
       let hasMoved = false;
@@ -82,7 +88,13 @@ export function testMachines<Entries extends TestMachineEntries>(
   };
   const named = started.map(({ entry: { name }, shards }) => {
     const all = shards.map(({ tested }) => tested);
-    return [name, { ...(all.length === 1 && all[0]), ...sharded(name, all) }];
+    return [
+      name,
+      wholeMachine(
+        sharded(name, all),
+        shards.map(({ service }) => service),
+      ),
+    ];
   });
   return {
     machines: Object.fromEntries(named),

@@ -5,7 +5,7 @@
  *
  * In this folder, command-sender.ts batches command calls into log entries, outcomes.ts decodes answers, and watches.ts
  * implements watched queries. code-check.ts and checked-queries.ts keep calls from running under other rules than the
- * caller's. The other files read events, failed timers, pages of the state and rollback reports.
+ * caller's. routing.ts finds the shard for a call. The other files read events, failed timers, pages of the state and rollback reports.
  */
 
 import { onAbort } from '../../../base/abort.ts';
@@ -22,7 +22,7 @@ import type { Sharded } from '../../../node/client/sharded.ts';
 import type { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
 import type { EventSchemas, Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
-import { encodeValue } from '../values/index.ts';
+import { decodeValue, encodeValue } from '../values/index.ts';
 import { utf8Length } from '../values/text.ts';
 import { checkedAnswers, checkedQuery } from './checked-queries.ts';
 import type { CodeCheck } from './code-check.ts';
@@ -30,6 +30,7 @@ import { CommandSender } from './command-sender.ts';
 import { type EventLogs, logsWithEvents } from './event-logs.ts';
 import { type FailedTimers, failedTimersOf } from './failed-timers.ts';
 import { answerOf, ask, invalidInput, type Reader } from './outcomes.ts';
+import { type RoutedField, Router } from './routing.ts';
 import { withCommandSpans, withQuerySpans, withTrace } from './spans.ts';
 import { Watches } from './watches.ts';
 
@@ -140,7 +141,8 @@ export interface MachineClient<Of extends MachineType> {
 
 /**
  * What `machineClient` returns for a named machine: a client for each shard, and queries that go to all shards. A
- * machine with one shard can also be called directly. With more shards, the fields of `MachineClient` throw BAD_OPTION.
+ * call to the machine itself goes to the shard that holds its key, as the machine's `shardKeys` find it. With several
+ * shards, a call without a key rejects with BAD_OPTION, and the fields `logs` and `failedTimers` throw it.
  */
 export interface ShardedMachineClient<Of extends MachineType> extends Sharded<MachineClient<Of>>, MachineClient<Of> {
   /**
@@ -203,27 +205,72 @@ export function machineClient<Of extends MachineType>(
 ): MachineClient<Of> | ShardedMachineClient<Of> {
   checkArgument('service', service, SERVICE_OR_SHARDS);
   if (!isSharded(service)) return clientOf(service);
-  return wholeMachine(forEachShard(service, (shard) => clientOf<Of>(shard)));
+  return wholeMachine(
+    forEachShard(service, (shard) => clientOf<Of>(shard)),
+    service.shards,
+  );
 }
 
-/** Joins the clients of all shards into the client of their machine. A single shard itself becomes that client. */
-export function wholeMachine<Of extends MachineType>(machine: Sharded<MachineClient<Of>>): ShardedMachineClient<Of> {
+/**
+ * Joins the clients of all shards into the client of their machine. A single shard itself becomes that client.
+ * `services` are the same shards, by position.
+ */
+export function wholeMachine<Of extends MachineType, Shard extends MachineClient<Of> = MachineClient<Of>>(
+  machine: Sharded<Shard>,
+  services: readonly LogService[],
+): ShardedMachineClient<Of> & Sharded<Shard> {
   const { shards } = machine;
-  const direct = shards.length === 1 ? shards[0]! : askingForKey(machine);
-  return Object.assign(direct, machine, { queryAll: queriesOfAll(shards) });
+  const direct = shards.length === 1 ? shards[0]! : routingClient<Of>(machine, services);
+  return Object.assign(direct, machine, { queryAll: queriesOfAll<Of>(shards) });
 }
 
-/** Returns a client whose fields throw. They are not enumerable, so the client can still be printed and copied. */
-function askingForKey<Of extends MachineType>({ name, shards }: Sharded<MachineClient<Of>>): MachineClient<Of> {
-  const client = {} as MachineClient<Of>;
-  for (const field of ['commands', 'queries', 'watch', 'logs', 'failedTimers'] satisfies (keyof typeof client)[]) {
-    const remedy = `use \`.shard(key).${field}\`${field === 'queries' ? ' or `.queryAll`' : ''}`;
-    const get = (): never => {
-      throw new ScriptoriumError('BAD_OPTION', `the machine ${name} has ${shards.length} shards; ${remedy}`);
-    };
-    Object.defineProperty(client, field, { get });
-  }
-  return client;
+/** Returns a client that routes calls by their keys. Its fields are not enumerable, so that it can be printed. */
+function routingClient<Of extends MachineType>(
+  machine: Sharded<MachineClient<Of>>,
+  services: readonly LogService[],
+): MachineClient<Of> {
+  type Method = (input: unknown, options?: object) => never;
+  const router = new Router(machine, services);
+  const routed = <Result>(
+    field: RoutedField,
+    name: string,
+    input: unknown,
+    options: CallOptions,
+    send: (method: Method, input: unknown) => Promise<Result>,
+  ) =>
+    router.route(
+      { name, input, field, options },
+      (given) => decodeValue(callOf(name, given).input),
+      (shard, given) => send(Reflect.get(shard[field] as object, name) as Method, given),
+    );
+  const calls = (field: RoutedField): object =>
+    byName((name, input, options?: CallOptions) =>
+      routed(field, name, input, options ?? NO_OPTIONS, (method, given) => method(given, options)),
+    );
+  const watch = byName((name, input, options: WatchOptions = NO_OPTIONS) => {
+    checkWatchOptions(options);
+    return interruptible(services[0]!, options.signal, async function* (signal) {
+      yield* await routed<AsyncIterable<unknown>>('watch', name, input, NO_OPTIONS, async (method, given) =>
+        method(given, { signal }),
+      );
+    });
+  });
+  const ofOneShard = (field: string) => ({
+    get(): never {
+      const { name, shards } = machine;
+      throw new ScriptoriumError(
+        'BAD_OPTION',
+        `the machine ${name} has ${shards.length} shards; use \`.shard(key).${field}\``,
+      );
+    },
+  });
+  return Object.defineProperties({} as MachineClient<Of>, {
+    commands: { value: calls('commands') },
+    queries: { value: calls('queries') },
+    watch: { value: watch },
+    logs: ofOneShard('logs'),
+    failedTimers: ofOneShard('failedTimers'),
+  });
 }
 
 /** Returns the methods that put a query to all these shards. */

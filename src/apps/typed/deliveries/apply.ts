@@ -11,8 +11,8 @@ import { type Call, type CallOutcome, encodeOutcomes, OUTCOME, type RefusalField
 import { decodeValue, encodeValue } from '../values/index.ts';
 import {
   cursorsOf,
-  DELIVER,
   type Deliver,
+  decodeDelivery,
   isSamePlace,
   MAX_SOURCES,
   type Place,
@@ -38,7 +38,7 @@ function record(logs: LogTable, undelivered: Undelivered, entry: EntryContext): 
 /** Runs the calls of a delivery with `run`, until one neither returns nor refuses. Returns the command's answer. */
 export function deliver(
   logs: LogTable,
-  { source, command, from, to, obstacle, events }: Deliver,
+  { source, command, from, to, obstacle, events, trace }: Deliver,
   entry: EntryContext,
   run: (call: Call) => CallOutcome,
 ): Uint8Array {
@@ -56,7 +56,7 @@ export function deliver(
   let cursor = { ...from, origin: to.origin };
   for (const { logId, index, input } of events) {
     const place = { origin: to.origin, logId, index };
-    const outcome = run({ name: command, key: '', input });
+    const outcome = run({ name: command, key: '', input, annotations: trace === undefined ? undefined : { trace } });
     if (outcome.status === OUTCOME.refused) {
       const code = (decodeValue(outcome.value) as RefusalFields).code.slice(0, MAX_CODE_CHARACTERS);
       record(logs, { fate: 'refused', source, index, code }, entry);
@@ -82,7 +82,7 @@ export function skipDelivery(logs: LogTable, { source, index }: SkipDelivery, en
 export function passSkippedEntry(logs: LogTable, command: Uint8Array, entry: EntryContext): void {
   let delivery: Deliver;
   try {
-    delivery = DELIVER.decode(command);
+    delivery = decodeDelivery(command);
   } catch (error) {
     rethrowFailedAllocation(error);
     return; // any client can log a malformed command

@@ -4,21 +4,23 @@
  */
 import { crc32 } from 'node:zlib';
 import { shardOf } from '../../../base/shard-of.ts';
-import type { LogService } from '../../../node/client/log-service.ts';
+import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { asJson } from '../../logs/client/decoder.ts';
 import { WAIT_MILLIS } from '../../logs/client/long-polls.ts';
 import { readPage } from '../../logs/client/page-fetcher.ts';
 import { Position } from '../../logs/client/position.ts';
+import { RecordTraces } from '../../logs/client/record-traces.ts';
 import { logIdAt } from '../../logs/format/epochs.ts';
 import type { LogRecord, Page } from '../../logs/format/queries.ts';
-import { resultOf } from '../client/outcomes.ts';
+import { describeMachine, resultOf } from '../client/outcomes.ts';
 import { decodeOutcomes } from '../format/calls.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { encodeValue } from '../values/index.ts';
 import { readCursors } from './client.ts';
 import {
-  DELIVER,
   type Deliver,
   EVENT_HEAD_BYTES,
+  encodeDelivery,
   isEnded,
   isSamePlace,
   MAX_DELIVERED_BYTES,
@@ -30,22 +32,24 @@ import {
   sourcesIn,
   withoutPosition,
 } from './format.ts';
+import { SourceHold } from './hold.ts';
 import type { Receive, Receiving } from './options.ts';
 import type { SourceState } from './status.ts';
 
-/** Events for other shards move the cursor at most this often, because each move is an entry in the receiver's log. */
+/** Events for other shards move the cursor at most this often, because each move is a log entry. So does the hold. */
 const SAVE_MILLIS = 1000;
+const TRACES_MILLIS = 1000;
 const READ_MILLIS = WAIT_MILLIS + 5000;
 
 /** The receiving shard. */
-export interface Receiver extends Pick<Receiving, 'position' | 'shards'> {
+export interface Receiver extends Pick<Receiving, 'name' | 'position' | 'shards'> {
   readonly client: LogService;
   loggedMillis(): number;
 }
 
 /** The sending shard. */
 export interface Sender {
-  readonly client: Pick<LogService, 'read'>;
+  readonly client: Pick<LogService, 'read' | 'propose'>;
   /** The number of the shard in the cluster. */
   readonly shard: number;
   /** The number of its machine's first shard. An earlier machine of the same name had lower numbers. */
@@ -61,6 +65,10 @@ export class Follower {
   readonly #sender: Sender;
   readonly #origin: number;
   readonly #state: SourceState;
+  readonly #traces: RecordTraces;
+  readonly #hold: SourceHold;
+  /** Where the hold belongs. */
+  #heldIndex = 0;
 
   /** The follower keeps `state` up to date. */
   constructor(receive: Receive, receiver: Receiver, sender: Sender, state: SourceState) {
@@ -69,11 +77,18 @@ export class Follower {
     this.#sender = sender;
     this.#origin = sender.shard * ORIGINS_PER_SHARD + (receive.key === undefined ? 0 : crc32(receive.key));
     this.#state = state;
+    this.#hold = new SourceHold(sender.client, receive.event, receiver);
+    this.#traces = new RecordTraces((query, options) => sender.client.read(query, options));
   }
 
   /** Delivers until something goes wrong, and rejects with the reason. Resolves if somebody else has moved the cursor. */
   async follow(signal: AbortSignal): Promise<void> {
     for await (const _ of this.#pages(signal, true));
+  }
+
+  /** Holds the source at the cursor as this follower has seen it last. Before the first page, that is its beginning. */
+  async hold(options: CallOptions = {}): Promise<void> {
+    if (this.#hold.index !== this.#heldIndex) await this.#hold.moveTo(this.#heldIndex, options);
   }
 
   /** Like `follow`, but ends at the end of the source. Resolves with whether any event was for the receiving shard. */
@@ -83,6 +98,7 @@ export class Follower {
       hasDelivered ||= count > 0;
       if (this.#state.waiting === 0) break;
     }
+    await this.hold();
     return hasDelivered;
   }
 
@@ -97,9 +113,26 @@ export class Follower {
     /** The last record that was read. All records between the cursor and this one are for other shards. */
     let seen = { ...progress.cursor, origin: progress.cursor.origin || this.#firstOrigin(cursors) };
     let savedAt = Number.NEGATIVE_INFINITY;
+    // The cursor of an earlier sender says nothing about this log, all of which is still to be delivered.
+    this.#heldIndex = this.#isSender(seen) ? seen.index : 0;
+    let heldAt = Number.NEGATIVE_INFINITY;
+    /** The move of the hold that is under way. A sender that cannot write must not keep its events from being delivered. */
+    let moving: Promise<unknown> | null = null;
     // The first read does not wait, so that a gap is found at once.
-    for (let waitMillis = 0; ; waitMillis = seen.index > progress.cursor.index ? SAVE_MILLIS : WAIT_MILLIS) {
+    for (let waitMillis = 0; ; waitMillis = seen.index === this.#hold.index ? WAIT_MILLIS : SAVE_MILLIS) {
       signal.throwIfAborted();
+      if (
+        mayWait &&
+        moving === null &&
+        this.#hold.index !== this.#heldIndex &&
+        loggedMillis() - heldAt >= SAVE_MILLIS
+      ) {
+        heldAt = loggedMillis();
+        const end = (): void => {
+          moving = null;
+        };
+        moving = this.hold({ signal }).then(end, end);
+      }
       const position = new Position(this.#receive.event, seen.index + 1, 0, seen.logId);
       const page = await readPage(ask, position.query(mayWait ? waitMillis : 0, MAX_DELIVERED_EVENTS));
       const step = this.#gapIn(page, position, seen) ?? this.#stepThrough(page, seen, progress.obstacle !== null);
@@ -113,8 +146,12 @@ export class Follower {
         if (next === null) return;
         progress = next;
         savedAt = loggedMillis();
+        if (this.#isSender(next.cursor)) this.#heldIndex = next.cursor.index;
       }
-      if (step.obstacle !== null) throw step.cause;
+      if (step.obstacle !== null) {
+        await moving;
+        throw step.cause;
+      }
       seen = step.to;
       state.waiting = page.nextIndex - 1 - seen.index;
       state.failures = 0;
@@ -144,14 +181,16 @@ export class Follower {
   async #propose(from: Place, { to, obstacle, events }: Step, signal: AbortSignal): Promise<Progress | null> {
     const { command } = this.#receive;
     const ends = [...events.slice(0, -1).map(({ logId, index }) => ({ origin: to.origin, logId, index })), to];
+    const traces = await this.#tracesOf(events, signal);
     const commands = ends.map((end, at) =>
-      DELIVER.encode({
+      encodeDelivery({
         source: this.#state.source,
         command,
         from: ends[at - 1] ?? from,
         to: end,
         obstacle: end === to ? obstacle : null,
         events: events.slice(at, at + 1),
+        trace: traces[at],
       }),
     );
     const answers = await Promise.allSettled(commands.map((bytes) => this.#receiver.client.propose(bytes, { signal })));
@@ -167,6 +206,27 @@ export class Follower {
     return progress;
   }
 
+  /** False if the place is in the log of an earlier machine with the sender's name. */
+  #isSender({ origin }: Place): boolean {
+    return Math.floor(origin / ORIGINS_PER_SHARD) === this.#sender.shard;
+  }
+
+  /** Resolves with the trace context of each event. A trace that cannot be continued must not hold up the delivery. */
+  async #tracesOf(events: Step['events'], signal: AbortSignal): Promise<readonly (string | undefined)[]> {
+    try {
+      const traces = await Promise.all(
+        events.map(({ logId, index }) =>
+          this.#traces.traceparentOf(this.#receive.event, { logId, index }, { deadlineMillis: TRACES_MILLIS }),
+        ),
+      );
+      if (traces.every((trace) => trace === undefined)) return [];
+      const { runtime = 0 } = await describeMachine(this.#receiver.client, { signal });
+      return runtime >= RUNTIME_WITH.tracedDeliveries ? traces : [];
+    } catch {
+      return [];
+    }
+  }
+
   /** Returns the step that reports the obstacle if `page` does not continue at `seen`, and otherwise null. */
   #gapIn(page: Page, position: Position, seen: Place): Step | null {
     const { from, event } = this.#receive;
@@ -175,7 +235,7 @@ export class Follower {
       const obstacle = { origin: this.#origin, logId: logIdAt(page, index), index };
       return { to: seen, obstacle, events: [], cause };
     };
-    if (Math.floor(seen.origin / ORIGINS_PER_SHARD) !== this.#sender.shard)
+    if (!this.#isSender(seen))
       return stopAt(0, new Error(`the machine ${from} was deleted and created again, so events may have been lost`));
     const gap = position.gapBefore(page);
     if (gap?.code === 'RANGE_GONE') return stopAt(page.firstIndex - 1, gap);

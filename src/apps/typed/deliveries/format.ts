@@ -1,24 +1,27 @@
 /**
- * The formats of deliveries (service.ts explains the model): two commands, and the cursors in the receiver's state.
+ * The formats of deliveries (service.ts explains the model): their commands, and the cursors in the receiver's state.
  *
  * The commands exist from version 5 of the typed runtime on. Integers are little-endian. A name is a `u8 length` and
  * ASCII. A place is `u64 origin, u64 logId, u64 index`.
  *
  *   deliver       source name, command name, place `from`, place `to`, u8 hasObstacle, place `obstacle` (if so), and
  *                 for each event `u64 logId, u64 index` and the command's input (`u32 length` and the value format)
+ *   deliverTraced the traceparent of the events as a name, and a whole `deliver`. It exists from version 6 on.
  *   skipDelivery  source name, u64 index of the obstacle
  *
- * The answer to both is a list of two outcomes (../format/calls.ts). The first holds the `Progress` of the source after
+ * The answer to each is a list of two outcomes (../format/calls.ts). The first holds the `Progress` of the source after
  * the command. The second is the outcome of the call that has stopped the delivery, or else holds whether the command
  * has taken effect.
  *
  * The named log DELIVERIES_LOG stores the progress of a source in up to six cursors: `SOURCE:origin`, `SOURCE:logId`
  * and `SOURCE:index`, and the same with `SOURCE:obstacle-`. Its records are `Undelivered` objects in JSON.
  */
+import { TRACEPARENT } from '../../../base/traceparent.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import * as codec from '../../../wire/codec.ts';
 import type { Cursor } from '../../logs/format/operations.ts';
 import { CALL_NAME, TYPED_COMMAND } from '../format/calls.ts';
+import { RUNTIME_WITH } from '../format/runtimes.ts';
 
 const { ascii, bytes, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
@@ -95,7 +98,25 @@ export const DELIVER = tagged(
       (events.at(-1) ?? from).index > to.index ||
       events.some(({ index }, at) => index <= (events[at - 1] ?? from).index),
   );
-export type Deliver = codec.ValueOf<typeof DELIVER>;
+/** `trace` is the context of the call that has emitted the events. The delivered commands continue that trace. */
+export type Deliver = codec.ValueOf<typeof DELIVER> & { readonly trace?: string | undefined };
+
+const DELIVER_TRACED = tagged(TYPED_COMMAND.deliverTraced, struct({ trace: ascii(TRACEPARENT), deliver: codec.rest }));
+
+export const isDelivery = (command: Uint8Array, runtime: number): boolean =>
+  (command[0] === TYPED_COMMAND.deliver && runtime >= RUNTIME_WITH.deliveries) ||
+  (command[0] === TYPED_COMMAND.deliverTraced && runtime >= RUNTIME_WITH.tracedDeliveries);
+
+export function encodeDelivery({ trace, ...delivery }: Deliver): Uint8Array {
+  const deliver = DELIVER.encode(delivery);
+  return trace === undefined ? deliver : DELIVER_TRACED.encode({ trace, deliver });
+}
+
+export function decodeDelivery(command: Uint8Array): Deliver {
+  if (command[0] === TYPED_COMMAND.deliver) return DELIVER.decode(command);
+  const { trace, deliver } = DELIVER_TRACED.decode(command);
+  return { ...DELIVER.decode(deliver), trace };
+}
 
 export const SKIP_DELIVERY = tagged(TYPED_COMMAND.skipDelivery, struct({ source: SOURCE, index: u64 }));
 export type SkipDelivery = codec.ValueOf<typeof SKIP_DELIVERY>;

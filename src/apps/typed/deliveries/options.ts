@@ -28,6 +28,8 @@ export const nameOfReceive = ({ from, event }: Receive): string => `${from}:${ev
 /** What the worker of one receiving shard must know. */
 export interface Receiving {
   readonly receives: readonly Receive[];
+  /** The name of the shard's machine. */
+  readonly name: string;
   /** The position of the shard in its machine, from 0, and the number of the machine's shards. */
   readonly position: number;
   readonly shards: number;
@@ -51,6 +53,7 @@ const checkReceive = optionsCheck<Receive>({
 interface Names {
   readonly commands: object;
   readonly events: Readonly<Record<string, unknown>> | null;
+  readonly shardKeys?: ReadonlyMap<string, unknown> | null;
 }
 
 /** What is known at the start. A definition is unknown if its machine runs elsewhere, or is given as a module. */
@@ -76,6 +79,9 @@ export function checkReceives(path: string, receives: readonly Receive[], known:
     const commands = known.receiver && Object.keys(known.receiver.commands);
     if (commands?.includes(command) === false)
       refuse(`the receiver has no command ${command}${nearest(command, commands)}`);
+    const ownKey = known.receiver?.shardKeys?.get(command) ?? key;
+    if (known.shards > 1 && ownKey !== key)
+      refuse(`\`key\` is ${key}, but the receiver's \`shardKeys\` give ${command} the key ${ownKey}; make them equal`);
     const sender = known.definitionOf?.(from);
     if (sender === undefined) continue;
     const events = Object.keys(sender.events ?? {}).filter((name) => sender.events?.[name] !== 'bytes');

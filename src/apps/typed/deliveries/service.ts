@@ -10,6 +10,8 @@
  * its shard. The state machine accepts a proposal only if it begins at the cursor (apply.ts). So safety does not depend
  * on this service: it may fail, retry, and run on two leaders at once.
  *
+ * Each follower also holds its source against trims and retention (hold.ts).
+ *
  * The cursor never passes an event that has not run. If the command fails or events are missing, the delivery is
  * *stuck* at an *obstacle*. It is retried, and raises an alarm (status.ts), until it succeeds or an operator skips the
  * obstacle (client.ts). format.ts has the formats, and options.ts the option `receives`.
@@ -22,9 +24,11 @@ import { labelOf, machineNamed } from '../../../core/shards.ts';
 import type { BuiltInContext, BuiltInServiceFactory } from '../../../node/worker/built-in-service.ts';
 import type { Service, WorkerContext } from '../../../node/worker/service.ts';
 import { Follower, type Receiver, type Sender } from './follower.ts';
+import { ORIGINS_PER_SHARD, withoutPosition } from './format.ts';
+import { SourceHold } from './hold.ts';
 import { nameOfReceive, type Receive, type Receiving } from './options.ts';
 import { deliveriesStatus, newSourceState, type SourceState, updateDeliveryAlarms } from './status.ts';
-import { markUnlisted } from './unlisted.ts';
+import { type EndedDelivery, markUnlisted } from './unlisted.ts';
 
 /** The pause after a failure begins with the first of these times, and doubles up to the second. */
 const FIRST_PAUSE_MILLIS = 50;
@@ -112,10 +116,10 @@ class Leadership {
   #unlisted: readonly SourceState[] = [];
   #watching: Promise<void> | null = null;
 
-  constructor({ client, loggedMillis }: Worker, { receives, machines, position, shards }: DeliveryOptions) {
+  constructor({ client, loggedMillis }: Worker, { receives, machines, name, position, shards }: DeliveryOptions) {
     this.#machines = machines;
     this.#receives = receives;
-    this.#receiver = { client, loggedMillis, position, shards };
+    this.#receiver = { client, loggedMillis, name, position, shards };
     this.#ended = Promise.all(receives.map((receive) => this.#receive(receive)));
   }
 
@@ -137,9 +141,25 @@ class Leadership {
     for (let round = 0; !signal.aborted; round++) {
       // A shard that cannot be read or written has alarms of its own.
       const found = await markUnlisted(this.#receiver.client, this.#receives, signal).catch(() => null);
-      this.#unlisted = found ?? this.#unlisted;
-      if (found?.length === 0 || signal.aborted) return;
+      this.#unlisted = found?.stuck ?? this.#unlisted;
+      const releases = await Promise.allSettled(found?.ended.map((source) => this.#release(source, signal)) ?? []);
+      if ((found?.stuck.length === 0 && releases.every(({ status }) => status === 'fulfilled')) || signal.aborted)
+        return;
       await pauseUnless(signal, pauseMillisAfter(round));
+    }
+  }
+
+  /** Removes the hold of a delivery that an operator has ended. A sender that was deleted has no holds. */
+  async #release({ source, cursor }: EndedDelivery, signal: AbortSignal): Promise<void> {
+    const [from, event] = withoutPosition(source).split(/:(.*)/) as [string, string];
+    const shard = Math.floor(cursor.origin / ORIGINS_PER_SHARD);
+    const found = await this.#machines.find(from);
+    if (found === null || shard < found.firstShard) return;
+    const client = await this.#machines.connect(shard);
+    try {
+      await new SourceHold(client, event, this.#receiver).release({ signal });
+    } finally {
+      await client.close();
     }
   }
 

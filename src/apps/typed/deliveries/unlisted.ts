@@ -6,22 +6,41 @@
  */
 import type { LogService } from '../../../node/client/log-service.ts';
 import { readCursors } from './client.ts';
-import { DELIVER, endedAt, isEnded, isSamePlace, progressIn, sourcesIn, withoutPosition } from './format.ts';
+import {
+  DELIVER,
+  endedAt,
+  isEnded,
+  isSamePlace,
+  type Place,
+  progressIn,
+  sourcesIn,
+  withoutPosition,
+} from './format.ts';
 import { nameOfReceive, type Receive } from './options.ts';
 import { newSourceState, type SourceState } from './status.ts';
 
-/** Marks each unlisted delivery as stuck, unless it was ended. Resolves with the states of the stuck deliveries. */
+export interface EndedDelivery {
+  readonly source: string;
+  readonly cursor: Place;
+}
+
+/** Marks each unlisted delivery as stuck, unless it was ended. Resolves with the unlisted deliveries of both kinds. */
 export async function markUnlisted(
   client: LogService,
   receives: readonly Receive[],
   signal: AbortSignal,
-): Promise<SourceState[]> {
+): Promise<{ stuck: SourceState[]; ended: EndedDelivery[] }> {
   const listed = receives.map(nameOfReceive);
   const cursors = await readCursors(client, { signal });
-  const states: SourceState[] = [];
+  const stuck: SourceState[] = [];
+  const ended: EndedDelivery[] = [];
   for (const source of sourcesIn(cursors)) {
     const { cursor, obstacle } = progressIn(cursors, source);
-    if (listed.includes(withoutPosition(source)) || isEnded(cursor)) continue;
+    if (listed.includes(withoutPosition(source))) continue;
+    if (isEnded(cursor)) {
+      ended.push({ source, cursor });
+      continue;
+    }
     const end = endedAt(cursor);
     if (!isSamePlace(obstacle, end)) {
       const mark = DELIVER.encode({ source, command: 'none', from: cursor, to: cursor, obstacle: end, events: [] });
@@ -31,7 +50,7 @@ export async function markUnlisted(
       `the leader was started without ${withoutPosition(source)} in \`receives\`; ` +
         'restart it with that item, or end the delivery with `deliveries skip`',
     );
-    states.push({ ...newSourceState(source), stuckAt: cursor.index, cause });
+    stuck.push({ ...newSourceState(source), stuckAt: cursor.index, cause });
   }
-  return states;
+  return { stuck, ended };
 }

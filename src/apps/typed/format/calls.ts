@@ -16,7 +16,9 @@
  *   timed:                     a whole `query`, which the worker answers together with its stage times
  *   retryTimers, dropTimers,
  *   failedTimers:              see timers/format.ts, which also has the answers to these and to `fire`
- *   deliver, skipDelivery:     see deliveries/format.ts, which also has the answers
+ *   deliver, deliverTraced,
+ *   skipDelivery:              see deliveries/format.ts, which also has the answers
+ *   place:                     see placement.ts
  *   all other kinds:           nothing
  *
  * An annotation is an optional field of a call, such as the scope of its key: a `u8 tag`, a `u8 length` and bytes. Every
@@ -35,6 +37,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
 import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
+import type { ShardKey } from './definition.ts';
 
 /** Commands and queries whose kind is below this number are passed on to the machine's named logs. */
 export const FIRST_TYPED_KIND = 200;
@@ -43,9 +46,12 @@ export const TYPED_COMMAND = {
   fire: 201,
   deliver: 202,
   skipDelivery: 203,
+  deliverTraced: 204,
   retryTimers: 210,
   dropTimers: 211,
   expire: 220,
+  place: 221,
+  evictKeys: 222,
 } as const;
 /**
  * The kinds of queries. `fit` is sent to new code in a dry run, and throws if that code cannot work with the state that
@@ -171,6 +177,8 @@ export interface MachineDescription {
   readonly codes?: readonly string[];
   readonly commands: readonly string[];
   readonly queries: readonly string[];
+  /** The `shardKeys` of the definition, by the name of the command or query. Absent if it has none. */
+  readonly shardKeys?: ReadonlyMap<string, ShardKey>;
 }
 
 /** Returns how many bytes a call takes in a command or query. */

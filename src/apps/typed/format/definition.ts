@@ -207,7 +207,8 @@ export interface IdempotencyOptions {
   readonly maxKeys?: number;
   /**
    * The most memory that the keys and their results take, from 16 MiB to 3 GiB. A deploy needs copies of them.
-   * @defaultValue 168 MiB, or 320 bytes for each key if `maxKeys` is given and that is more
+   * @defaultValue 168 MiB, but at most a quarter of the machine's memory; at least 320 bytes for each key if `maxKeys` is
+   * given
    */
   readonly maxBytes?: number;
   /**
@@ -247,12 +248,19 @@ export interface RollbackBounds {
   readonly keepMillis?: number;
   /**
    * The most commands and timers that are recorded after a migration, at most 8,000,000. Recording also stops when the
-   * recorded calls reach `max(256 * maxCalls, 16 MiB)` bytes. A rollback replays the recorded calls, and blocks writes
-   * while it does so. Calls that were made after recording stopped are lost in a rollback.
+   * recorded calls reach `max(256 * maxCalls, 16 MiB)` bytes, or a quarter of a memory below 1 GiB. A rollback replays
+   * the recorded calls, and blocks writes while it does so.
+   * Calls that were made after recording stopped are lost in a rollback.
    * @defaultValue 1,000,000
    */
   readonly maxCalls?: number;
 }
+
+/**
+ * Where a command or query has the key that picks its shard: the name of a field of its input, or `true` if the input
+ * itself is the key. The key must be a string. With `null`, the call has no key, and the caller picks the shard.
+ */
+export type ShardKey = string | true | null;
 
 /** The argument of `defineMachine`. Write `settings` and `state` first: types are inferred from the top down. */
 export interface MachineDefinition<
@@ -307,6 +315,13 @@ export interface MachineDefinition<
   readonly commands: (command: CommandBuilder<State, Timers, Events, SettingsIn<Schema>>) => Commands;
   /** The handlers that only read the state, by name. */
   readonly queries?: (query: QueryBuilder<State, SettingsIn<Schema>>) => Queries;
+  /**
+   * For a machine with several shards: where each command or query has its key, by its name. Clients then send each
+   * call to the shard that holds its key, and a shard refuses any other key with INVALID_INPUT. Every command must be
+   * listed. For instance: `shardKeys: { charge: 'tenant', owed: true, reset: null }`.
+   * @defaultValue none: the caller picks a shard with `shard(key)`, and no shard checks the key
+   */
+  readonly shardKeys?: Readonly<Record<string, ShardKey>>;
 }
 
 /** A definition after it was checked, with its defaults and handlers. */
@@ -342,6 +357,8 @@ export interface CheckedDefinition<
   readonly commands: Commands;
   /** The handlers that read the state, by name. */
   readonly queries: Queries;
+  /** Where the commands and queries have their keys; null if the machine does not say. */
+  readonly shardKeys: ReadonlyMap<string, ShardKey> | null;
 }
 
 /** What `defineMachine` returns. */

@@ -23,4 +23,10 @@ export const RUNTIME_WITH = {
   freezing: 5,
   /** The commands of deliveries (../deliveries/format.ts). */
   deliveries: 5,
+  /** Version 7 of the named logs, in which readers hold their logs. */
+  logsVersion7: 6,
+  /** The commands `place` and `evictKeys` (placement.ts). */
+  placement: 6,
+  /** The command `deliverTraced` (../deliveries/format.ts). */
+  tracedDeliveries: 6,
 } as const;

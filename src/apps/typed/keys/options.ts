@@ -8,6 +8,8 @@ const DEFAULT_WINDOW_MILLIS = 2 * 60 * 1000;
 const DEFAULT_MAX_KEYS = 1_250_000;
 /** 5,000 calls a second fit into this even if their results have 200 bytes that cannot be compressed. */
 const DEFAULT_MAX_BYTES = 168 * MEBIBYTE;
+/** Unless the machine asks for more, the keys take at most this share of its memory. */
+const MEMORY_SHARE = 1 / 4;
 /** A machine that sets `maxKeys` gets room for a result of at least 256 bytes with each key. */
 const BYTES_PER_REQUESTED_KEY = 320;
 
@@ -32,10 +34,14 @@ export interface Lifetime {
   readonly keepMillis: number;
 }
 
-export const limitsOf = ({ maxKeys, maxBytes }: IdempotencyOptions): KeyLimits => ({
-  maxKeys: maxKeys ?? DEFAULT_MAX_KEYS,
-  maxBytes: maxBytes ?? Math.max(DEFAULT_MAX_BYTES, BYTES_PER_REQUESTED_KEY * (maxKeys ?? 0)),
-});
+/** `memoryBytes` is the memory that the machine's state lives in. */
+export function limitsOf({ maxKeys, maxBytes }: IdempotencyOptions, memoryBytes = Number.POSITIVE_INFINITY): KeyLimits {
+  const defaultBytes = Math.min(DEFAULT_MAX_BYTES, Math.floor(memoryBytes * MEMORY_SHARE));
+  return {
+    maxKeys: maxKeys ?? DEFAULT_MAX_KEYS,
+    maxBytes: maxBytes ?? Math.max(defaultBytes, BYTES_PER_REQUESTED_KEY * (maxKeys ?? 0)),
+  };
+}
 
 /** Returns the lifetime of the keys of `command`. */
 export function lifetimeOf(options: IdempotencyOptions, command: string): Lifetime {

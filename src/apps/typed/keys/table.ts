@@ -95,7 +95,8 @@ interface NewKey {
 }
 
 export class KeyTable {
-  readonly limits: KeyLimits;
+  /** Changed only by `resize`. */
+  limits: KeyLimits;
   readonly guaranteed = new Use();
   readonly #lingering = new Use();
   readonly #pages = new Pages();
@@ -120,6 +121,10 @@ export class KeyTable {
 
   get isEmpty(): boolean {
     return this.#scopes.size === 0;
+  }
+
+  get hasLingering(): boolean {
+    return this.#lingering.keys > 0;
   }
 
   get scopes(): Iterable<Scope> {
@@ -200,6 +205,20 @@ export class KeyTable {
     }
     this.#evict();
     return true;
+  }
+
+  /** Changes the limits. Guaranteed keys stay even if they exceed the new limits. */
+  resize(limits: KeyLimits): void {
+    this.limits = limits;
+    // The order of evictions depends on the limits.
+    for (const { lanes } of this.#scopes.values()) this.#reorder(lanes[0] as Lane);
+    this.#evict();
+  }
+
+  /** Forgets lingering keys although the table has room for them, because the memory is needed for something else. */
+  evictLingering(): void {
+    for (let left = MAX_EVICTED_AT_ONCE; left > 0 && this.hasLingering; left--)
+      this.#forget(this.#evictions.first?.item.oldest as Lane);
   }
 
   /**

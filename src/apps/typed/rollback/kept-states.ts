@@ -37,6 +37,8 @@ const MAX_STATES_IN_RUNTIME_4 = 4;
 const BYTES_PER_RUN = 256;
 /** The byte limit for runs is never below this, so that a small `maxCalls` still leaves space for large inputs. */
 const MIN_RUN_BYTES = 16 * 1024 * 1024;
+/** The runs of one kept state take at most this share of the machine's memory, counted before their compression. */
+const MEMORY_SHARE = 1 / 4;
 /** How long the report of a rollback is kept. The operator needs time to read it, even if `keepMillis` is short. */
 const REPORT_MILLIS = 24 * 60 * 60 * 1000;
 
@@ -123,6 +125,7 @@ export class KeptStates {
   readonly #options: Required<RollbackBounds>;
   readonly #runtime: number;
   readonly #maxStates: number;
+  #memoryBytes = Number.POSITIVE_INFINITY;
   /** The kept states, oldest first. */
   readonly #states: KeptState[] = [];
   /** The encoded report of the last rollback. It is replicated, because nothing else lists the calls that were lost. */
@@ -132,6 +135,10 @@ export class KeptStates {
     this.#options = options;
     this.#runtime = runtime;
     this.#maxStates = runtime >= RUNTIME_WITH.longRollbacks ? MAX_STATES : MAX_STATES_IN_RUNTIME_4;
+  }
+
+  fitInto(memoryBytes: number): void {
+    this.#memoryBytes = memoryBytes;
   }
 
   get statesUse(): BoundUse {
@@ -308,7 +315,7 @@ export class KeptStates {
   }
 
   get #maxRunBytes(): number {
-    return Math.max(MIN_RUN_BYTES, this.#options.maxCalls * BYTES_PER_RUN);
+    return Math.min(Math.max(MIN_RUN_BYTES, this.#options.maxCalls * BYTES_PER_RUN), this.#memoryBytes * MEMORY_SHARE);
   }
 
   get #expiring(): readonly Expiring[] {

@@ -35,7 +35,8 @@ const RECORDED_CALLS: BoundKind = {
   name: 'recorded-calls',
   counts: 'recorded calls since the last migration',
   whenFull: 'a rollback would lose the later calls',
-  remedy: 'if the migration is wrong, roll it back now; to gain time, deploy a higher `rollback.maxCalls`',
+  remedy:
+    'if the migration is wrong, roll it back now; to gain time, deploy a higher `rollback.maxCalls`, or give a small shard more memory',
 };
 
 /** A path may contain keys of any length. */

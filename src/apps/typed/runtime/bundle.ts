@@ -23,7 +23,7 @@ import { markedVersion, markOf } from '../format/seal.ts';
  * change that could make the same log entries produce different results, a different digest or a different snapshot.
  * The recorded history in test/golden/machines helps to detect such changes.
  */
-export const RUNTIME_VERSION = 5;
+export const RUNTIME_VERSION = 6;
 /**
  * The oldest runtime version whose bundles this package can run. It must not exceed the runtime version of the last
  * release, or clusters of that release could not be upgraded.

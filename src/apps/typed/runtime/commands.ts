@@ -15,7 +15,16 @@ import { decodeValue, encodeValue } from '../values/index.ts';
 import { OTHER_CODE } from './code-history.ts';
 import { validatedWhole } from './dropped-fields.ts';
 import { idOfCall } from './keys.ts';
-import { checkInput, describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
+import {
+  checkInput,
+  checkShardKey,
+  describeThrown,
+  outcomeOf,
+  outcomeOfThrown,
+  Rejection,
+  returned,
+  validated,
+} from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
@@ -177,6 +186,7 @@ export class Commands {
     const input = mustKeepFields
       ? validatedWhole(handler, name, call.input, entry)
       : validated(handler, name, decodeValue(call.input));
+    if (!isTimer && !isRehearsal) checkShardKey(this.#definition, this.#parts.placement, name, input);
     let outcome: CallOutcome;
     this.#entry = entry;
     try {

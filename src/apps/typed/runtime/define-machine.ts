@@ -19,6 +19,7 @@ import type {
   Machine,
   MachineDefinition,
   SettingsSchema,
+  ShardKey,
 } from '../format/definition.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { IDEMPOTENCY_RANGES } from '../keys/options.ts';
@@ -37,6 +38,7 @@ const FIELDS = [
   'timers',
   'commands',
   'queries',
+  'shardKeys',
 ];
 const DAY_MILLIS = 24 * 60 * 60 * 1000;
 const BOUNDS = {
@@ -123,6 +125,7 @@ function check(given: unknown): CheckedDefinition {
     timers,
     commands,
     queries,
+    shardKeys: fields.shardKeys === undefined ? null : shardKeysOf(fields.shardKeys, commands, queries),
   } as CheckedDefinition;
 }
 
@@ -138,6 +141,27 @@ function eventsOf(given: unknown): EventSchemas {
       refuse(`the schema of events.${name} is async, but a state machine cannot wait; use a synchronous schema`);
   }
   return Object.freeze(Object.assign(Object.create(null), events));
+}
+
+function shardKeysOf(given: unknown, commands: Handlers, queries: Handlers): ReadonlyMap<string, ShardKey> {
+  const keys = new Map(Object.entries(fieldsOf(given, '`shardKeys`')));
+  for (const [name, key] of keys) {
+    const handlers = [commands[name] ?? [], queries[name] ?? []].flat();
+    if (handlers.length === 0)
+      refuse(
+        `shardKeys.${name}: the machine has no such command or query${nearest(name, Object.keys({ ...commands, ...queries }))}`,
+      );
+    if (key !== null && key !== true && typeof key !== 'string')
+      refuse(`shardKeys.${name} must be the name of a field of the input, true if the input is the key, or null`);
+    if (key !== null && handlers.some(({ schema }) => schema === null))
+      refuse(`shardKeys.${name} must be null, because ${name} takes no input`);
+  }
+  const missing = Object.keys(commands).find((name) => !keys.has(name));
+  if (missing !== undefined)
+    refuse(
+      `\`shardKeys\` lacks the command ${missing}; name its key, or give it null to let the caller pick the shard`,
+    );
+  return keys as Map<string, ShardKey>;
 }
 
 function idempotencyOf(given: unknown, commands: Handlers): IdempotencyOptions {

@@ -12,7 +12,7 @@ import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation
 import { joinFrozen } from '../../../node/machine/freezing/pieces.ts';
 import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
-import type { CheckedDefinition } from '../format/definition.ts';
+import type { CheckedDefinition, IdempotencyOptions } from '../format/definition.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { boundsOf, noRoom } from '../keys/bounds.ts';
 import { fingerprintOf, idOf } from '../keys/hashes.ts';
@@ -42,6 +42,7 @@ const VERSION_4_FULL = outcomeOf(
 );
 
 export class IdempotencyKeys {
+  readonly #options: IdempotencyOptions;
   readonly #table: KeyTable;
   readonly #version4: Version4Keys;
   readonly #isVersion4: boolean;
@@ -49,10 +50,19 @@ export class IdempotencyKeys {
   readonly #lifetimes: ReadonlyMap<string, Lifetime>;
 
   constructor({ idempotency, commands }: CheckedDefinition, runtime: number) {
+    this.#options = idempotency;
     this.#table = new KeyTable(limitsOf(idempotency));
     this.#version4 = new Version4Keys(version4OptionsOf(idempotency));
     this.#isVersion4 = runtime < RUNTIME_WITH.keyWindows;
     this.#lifetimes = new Map(Object.keys(commands).map((name) => [name, lifetimeOf(idempotency, name)]));
+  }
+
+  get isEmpty(): boolean {
+    return this.#table.isEmpty;
+  }
+
+  get hasLingering(): boolean {
+    return this.#table.hasLingering;
   }
 
   /** When the leader should propose the command `expire`, on the log's clock; null if there is no need. */
@@ -104,6 +114,15 @@ export class IdempotencyKeys {
   /** Applies the command `expire`. */
   expire(nowMillis: number): void {
     this.#table.age(nowMillis, AGED_BY_EXPIRE);
+  }
+
+  fitInto(memoryBytes: number): void {
+    this.#table.resize(limitsOf(this.#options, memoryBytes));
+  }
+
+  /** Applies the command `evictKeys`. */
+  evictLingering(): void {
+    this.#table.evictLingering();
   }
 
   measureBounds(): Bound[] {

@@ -42,7 +42,7 @@ import { QUERY } from '../../logs/format/queries.ts';
 import { decodeTracesQuery, TRACES } from '../../logs/format/traces.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import { deliver, passSkippedEntry, skipDelivery } from '../deliveries/apply.ts';
-import { DELIVER, SKIP_DELIVERY } from '../deliveries/format.ts';
+import { decodeDelivery, isDelivery, SKIP_DELIVERY } from '../deliveries/format.ts';
 import { CallCounts } from '../format/call-counts.ts';
 import {
   type Call,
@@ -56,6 +56,7 @@ import {
   withoutMessages,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
+import { PLACE, type PlacementReport } from '../format/placement.ts';
 import type { Probe } from '../format/probes.ts';
 import type { ApprovedPlan } from '../format/rollback.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
@@ -64,7 +65,7 @@ import type { LogLine } from '../format/telemetry.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';
 import { measureTypedBounds } from './bounds.ts';
-import { loadedVersion } from './bundle.ts';
+import { loadedVersion, RUNTIME_VERSION } from './bundle.ts';
 import { OTHER_CODE } from './code-history.ts';
 import { Commands } from './commands.ts';
 import { checkDefinitionSummary, type DefinitionSummary, summarizeDefinition } from './definition-summary.ts';
@@ -85,7 +86,7 @@ const SETTINGS = {
 
 export class TypedMachine implements BuiltInStateMachine {
   readonly name: string;
-  readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback', 'expiry', 'telemetry'];
+  readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback', 'expiry', 'telemetry', 'placement'];
   readonly #definition: ConfiguredDefinition;
   readonly #counts: CallCounts;
   #parts!: Parts;
@@ -129,10 +130,14 @@ export class TypedMachine implements BuiltInStateMachine {
       const dueMillis = kind === TYPED_COMMAND.retryTimers ? context.timestampMillis : null;
       return RESOLVED.encode(this.#parts.timers.resolve(NUMBERS.decode(command.subarray(1)), dueMillis));
     }
+    if (this.#parts.runtime >= RUNTIME_WITH.placement) {
+      if (kind === TYPED_COMMAND.place) return void this.#parts.place(PLACE.decode(command));
+      if (kind === TYPED_COMMAND.evictKeys) return void this.#parts.keys.evictLingering();
+    }
     const mayReceive = this.#parts.runtime >= RUNTIME_WITH.deliveries;
     if (kind === TYPED_COMMAND.skipDelivery && mayReceive)
       return skipDelivery(this.#parts.logs, SKIP_DELIVERY.decode(command), context);
-    const delivery = kind === TYPED_COMMAND.deliver && mayReceive ? DELIVER.decode(command) : null;
+    const delivery = isDelivery(command, this.#parts.runtime) ? decodeDelivery(command) : null;
     if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire && delivery === null)
       throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
     const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command, this.#parts.runtime) : null;
@@ -174,7 +179,7 @@ export class TypedMachine implements BuiltInStateMachine {
   skipped(entry: EntryContext, command?: Uint8Array): void {
     this.#hasApplied = true;
     if (!this.#parts.logs.isHeld) this.#parts.timers.skipped(entry.timestampMillis);
-    if (command?.[0] === TYPED_COMMAND.deliver && this.#parts.runtime >= RUNTIME_WITH.deliveries)
+    if (command !== undefined && isDelivery(command, this.#parts.runtime))
       passSkippedEntry(this.#parts.logs, command, entry);
   }
 
@@ -202,7 +207,7 @@ export class TypedMachine implements BuiltInStateMachine {
   }
 
   comparable(result: Uint8Array, command: Uint8Array): Uint8Array {
-    const hasOutcomes = command[0] === TYPED_COMMAND.calls || command[0] === TYPED_COMMAND.deliver;
+    const hasOutcomes = command[0] === TYPED_COMMAND.calls || isDelivery(command, RUNTIME_VERSION);
     return hasOutcomes ? withoutMessages(result) : result;
   }
 
@@ -223,6 +228,7 @@ export class TypedMachine implements BuiltInStateMachine {
       deliveries: logs.at(DELIVERIES_LOG).cursors.size > 0,
       expiry: earlierOf(keys.nextMillis, kept.nextExpiryMillis(logs.isHeld)),
       logs: logs.reportOf(changed),
+      placement: this.#placementReport(),
       queries: hasChanged,
       rollback: kept.isEmpty ? null : kept.kept,
       telemetry: this.#parts.recorder.takeReport(),
@@ -242,6 +248,15 @@ export class TypedMachine implements BuiltInStateMachine {
   /** Returns a copy of the user's state, for tests. */
   copyState(): unknown {
     return this.#parts.store.copy();
+  }
+
+  /** Returns null while nothing in the state depends on the placement. */
+  #placementReport(): PlacementReport | null {
+    const { runtime, placement, keys, kept, traces } = this.#parts;
+    const checksKeys = this.#definition.shardKeys !== null;
+    if (runtime < RUNTIME_WITH.placement || (!checksKeys && keys.isEmpty && kept.isEmpty && traces.isEmpty))
+      return null;
+    return { ...placement, checksKeys, hasLingeringKeys: keys.hasLingering };
   }
 
   #call(calls: readonly Call[], entry: Entry): CallOutcome[] {

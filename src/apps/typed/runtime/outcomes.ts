@@ -6,11 +6,14 @@
 
 import { types } from 'node:util';
 import type { InputIssue } from '../../../base/errors.ts';
+import { shardOf } from '../../../base/shard-of.ts';
 import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from '../../../node/machine/result-writer.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
-import type { Handler, SchemaIssue } from '../format/definition.ts';
+import type { CheckedDefinition, Handler, SchemaIssue } from '../format/definition.ts';
+import type { Placement } from '../format/placement.ts';
 import { isRefusal } from '../format/refusal.ts';
+import { issueAt, keyIn } from '../format/shard-keys.ts';
 import { encodeValue, nativeCopy } from '../values/index.ts';
 import { isChangeOfFrozen, placeOf, refusalCount, refusalSince } from './determinism.ts';
 
@@ -36,6 +39,23 @@ export const outcomeOf = (status: number, value: unknown): CallOutcome => ({ sta
  */
 export const validated = (handler: Handler, name: string, input: unknown): unknown =>
   nativeCopy(checkInput(handler, name, input));
+
+/** Throws a `Rejection` if the machine declares a key for the call, and that key belongs to another shard. */
+export function checkShardKey(
+  { shardKeys }: CheckedDefinition,
+  { position, shards }: Placement,
+  name: string,
+  input: unknown,
+): void {
+  const where = shards === 1 ? null : (shardKeys?.get(name) ?? null);
+  if (where === null) return;
+  const key = keyIn(input, where);
+  if (typeof key !== 'string') throw invalid(name, [key]);
+  const owner = shardOf(key, shards);
+  if (owner === position) return;
+  const message = `this key belongs to shard ${owner}, not to shard ${position}; call the machine without picking a shard`;
+  throw invalid(name, [issueAt(where, message)]);
+}
 
 /** Returns the output of the handler's schema for `input`. Throws a `Rejection` if the input is invalid. */
 export function checkInput({ schema }: Handler, name: string, input: unknown): unknown {

@@ -9,7 +9,8 @@
  * 1. `u32 MAGIC`, `u8` runtime version, the machine's name, `u32` version of the state, `u32` checksum of the events.
  *    If the snapshot has trace contexts, a `u8` 1 follows. From runtime 5 on, the history of the code comes last
  *    (code-history.ts). It never begins with that byte.
- * 2. A JSON array with the names of the top-level fields that the machine's `state()` declares.
+ * 2. A JSON array with the names of the top-level fields that the machine's `state()` declares. From runtime 6 on, a
+ *    piece with the placement follows (../format/placement.ts).
  * 3. The pieces of the trace contexts, if there are any. They are no part of the state, and the digest leaves them out.
  * 4. The pieces of the kept states, the idempotency keys, the timers, the named logs and the store, in this order.
  */
@@ -22,6 +23,7 @@ import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import * as codec from '../../../wire/codec.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { CALL_NAME } from '../format/calls.ts';
+import { PLACEMENT, type Placement, UNPLACED } from '../format/placement.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { KeptStates } from '../rollback/kept-states.ts';
 import { Recorder } from '../telemetry/recorder.ts';
@@ -102,13 +104,14 @@ export class Parts {
    * field is not part of the replicated state.
    */
   misfit: string | null = null;
+  #placement = UNPLACED;
   readonly #fields: readonly string[];
   readonly #definition: ConfiguredDefinition;
 
   constructor(definition: ConfiguredDefinition, runtime: number) {
     this.#definition = definition;
     this.runtime = runtime;
-    this.logs = new LogTable(runtime >= RUNTIME_WITH.logsVersion6 ? 6 : 5);
+    this.logs = new LogTable(runtime >= RUNTIME_WITH.logsVersion7 ? 7 : runtime >= RUNTIME_WITH.logsVersion6 ? 6 : 5);
     this.traces = new TraceContexts(this.logs);
     this.timers = new TimerTable(
       () => this.logs.ledger.admitsCopies,
@@ -122,6 +125,16 @@ export class Parts {
     this.codes = new CodeHistory(definition.version);
     this.store = initialStore(definition);
     this.#fields = fieldsOf(this.store);
+  }
+
+  get placement(): Placement {
+    return this.#placement;
+  }
+
+  /** Applies the command `place`. Each table that the machine fills by itself takes its size from the memory. */
+  place(placement: Placement): void {
+    this.#placement = placement;
+    for (const table of [this.keys, this.kept, this.traces]) table.fitInto(placement.memoryBytes);
   }
 
   digest(): string {
@@ -171,6 +184,7 @@ export class Parts {
     const codes = runtime >= RUNTIME_WITH.codeHistory ? this.codes.codes : [];
     const head = { magic: MAGIC, runtime, name, version, eventsChecksum: this.events.checksum, hasTraces, codes };
     const parts = [frozenValue('the head', HEAD, head), frozenValue('the names of the fields', FIELDS, this.#fields)];
+    if (runtime >= RUNTIME_WITH.placement) parts.push(frozenValue('the placement', PLACEMENT, this.#placement));
     return joinFrozen(hasTraces ? [...parts, this.traces.freeze()] : parts);
   }
 
@@ -194,6 +208,7 @@ export class Parts {
     const next = (): Uint8Array => nextPiece(iterator);
     const { version, hasTraces } = this.#readHead(head, runtime, change);
     const fields = FIELDS.decode(next());
+    if (runtime >= RUNTIME_WITH.placement) this.place(PLACEMENT.decode(next()));
     if (hasTraces) this.traces.restore(next);
     this.kept.restore(next, runtime);
     this.keys.restore(next);

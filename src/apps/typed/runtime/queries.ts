@@ -12,7 +12,7 @@ import { decodeValue } from '../values/index.ts';
 import { timerHandler, unknownName } from './commands.ts';
 import { refusalCount, withoutClockOrRandomness } from './determinism.ts';
 import { validatedWhole } from './dropped-fields.ts';
-import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
+import { checkShardKey, outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
@@ -45,10 +45,11 @@ export function answerQuery(definition: ConfiguredDefinition, parts: Parts, call
 }
 
 function runQuery(
-  { queries, context }: ConfiguredDefinition,
-  { store, runtime }: Parts,
+  definition: ConfiguredDefinition,
+  { store, runtime, placement }: Parts,
   { name, input }: Call,
 ): CallOutcome {
+  const { queries, context } = definition;
   const outcomeOfError = (error: unknown): CallOutcome => outcomeOfThrown(error, name, MAX_ANSWER_BYTES, FROZEN_HINT);
   try {
     const handler = queries[name];
@@ -57,6 +58,7 @@ function runQuery(
       runtime >= RUNTIME_WITH.wholeInputs
         ? validatedWhole(handler, name, input)
         : validated(handler, name, decodeValue(input));
+    checkShardKey(definition, placement, name, checked);
     return store.view((state) => {
       try {
         return returned(handler.run(state as never, checked as never, context as never), MAX_ANSWER_BYTES);
@@ -99,7 +101,7 @@ function checkInput(handler: Handler, name: string, input: Uint8Array): void {
 }
 
 export function describe(
-  { name, version, commands, queries }: ConfiguredDefinition,
+  { name, version, commands, queries, shardKeys }: ConfiguredDefinition,
   { runtime, codes }: Parts,
 ): CallOutcome {
   const description: MachineDescription = {
@@ -110,6 +112,7 @@ export function describe(
     codes: runtime >= RUNTIME_WITH.codeHistory ? codes.ids : codes.ids.slice(-1),
     commands: Object.keys(commands),
     queries: Object.keys(queries),
+    ...(shardKeys !== null && { shardKeys }),
   };
   return outcomeOf(OUTCOME.returned, description);
 }

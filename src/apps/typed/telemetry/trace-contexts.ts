@@ -26,6 +26,8 @@ const { ascii, struct, u8, u64 } = codec;
 export const GENERATION_EVENTS = 32_768;
 /** While this many pending timers have a context, further timers get none. */
 export const MAX_TRACED_TIMERS = 65_536;
+/** A full table takes about 32 MiB. A machine with less memory than this has a smaller table in proportion. */
+const MEMORY_FOR_FULL_SIZE = 512 * 1024 * 1024;
 /** A trace follows a chain of at most this many timers. A timer that sets itself again would never end its trace. */
 export const MAX_CHAINED_TIMERS = 100;
 
@@ -108,6 +110,8 @@ export class TraceContexts {
   /** How many timers lie between the traced call and the running handler, including that handler. */
   #depth = 0;
   readonly #logs: LogTable;
+  /** The share of GENERATION_EVENTS and MAX_TRACED_TIMERS that the memory allows. */
+  #share = 1;
   #newerEvents = new Contexts(EVENT);
   #olderEvents = new Contexts(EVENT);
   /** The contexts of pending timers, by sequence number. */
@@ -119,6 +123,10 @@ export class TraceContexts {
 
   get isEmpty(): boolean {
     return this.#newerEvents.size + this.#timers.size === 0;
+  }
+
+  fitInto(memoryBytes: number): void {
+    this.#share = Math.min(1, memoryBytes / MEMORY_FOR_FULL_SIZE);
   }
 
   /** Makes a call's annotation `trace` the current context. Returns false, and ignores it, if it is malformed. */
@@ -143,7 +151,7 @@ export class TraceContexts {
     if (this.current === null) return;
     const { id, records } = this.#logs.at(name);
     for (let index = records.nextIndex - count; index < records.nextIndex; index++) {
-      if (this.#newerEvents.size === GENERATION_EVENTS) {
+      if (this.#newerEvents.size >= GENERATION_EVENTS * this.#share) {
         this.#olderEvents = this.#newerEvents;
         this.#newerEvents = new Contexts(EVENT);
       }
@@ -153,7 +161,12 @@ export class TraceContexts {
 
   /** Called when the running handler has set a timer. */
   timerSet(sequence: number): void {
-    if (this.current === null || this.#depth >= MAX_CHAINED_TIMERS || this.#timers.size >= MAX_TRACED_TIMERS) return;
+    if (
+      this.current === null ||
+      this.#depth >= MAX_CHAINED_TIMERS ||
+      this.#timers.size >= MAX_TRACED_TIMERS * this.#share
+    )
+      return;
     this.#timers.set({ key: sequence, traceparent: this.current, depth: this.#depth + 1 });
   }
 

@@ -284,16 +284,14 @@ const list = defineCommand({
     }),
 });
 
-/** Throws BAD_OPTION if a cursor or a consumer group of the log has not yet reached the record at `index`. */
-async function assertRead(found: NamedLog, cursors: ReadonlyMap<string, number>, index: number): Promise<void> {
-  const readers = [...cursors].map(([name, position]) => ({ reader: `cursor ${name}`, position }));
-  for (const name of await found.groups())
-    readers.push({ reader: `group ${name}`, position: (await found.group(name).status())?.floor ?? index });
-  const behind = readers.find(({ position }) => position < index);
-  if (behind !== undefined)
-    throw badOption(
-      `the ${behind.reader} is at ${behind.position}, so nothing was dropped; add --drop-unread to override this`,
-    );
+/** Throws BAD_OPTION if a reader of the log has not yet reached the record at `index`. */
+async function assertRead(found: NamedLog, index: number): Promise<void> {
+  const [slowest] = await found.readers();
+  if (slowest === undefined || slowest.position >= index) return;
+  const reader = `${slowest.kind} ${slowest.name}${slowest.log === found.name ? '' : ` of ${slowest.log}`}`;
+  throw badOption(
+    `the ${reader} is at ${slowest.position}, so nothing was dropped; add --drop-unread to override this`,
+  );
 }
 
 const trim = defineCommand({
@@ -305,7 +303,9 @@ const trim = defineCommand({
   options: {
     log,
     through: index('Index of the last record to drop.'),
-    dropUnread: toggle({ description: 'Also drop records that a cursor or a consumer group has not read yet.' }),
+    dropUnread: toggle({
+      description: 'Also drop records that a cursor, a consumer group or a delivery has not read yet.',
+    }),
     ...shardContacts,
     json,
   },
@@ -314,15 +314,18 @@ const trim = defineCommand({
     if (through === undefined) throw badOption('--through is needed: the index of the last record to drop');
     return await withLogs(settings, async (logs) => {
       const found = await existing(logs, settings.log!);
-      const { firstIndex, lastIndex, cursors } = await found.status();
+      const { firstIndex, lastIndex } = await found.status();
       if (through > lastIndex)
         throw new ScriptoriumError(
           'BEYOND_TAIL',
           `${found.name} ends at ${lastIndex}, before index ${through}, so nothing was dropped`,
         );
-      const count = Math.max(0, through - firstIndex + 1);
-      if (count > 0 && !settings.dropUnread) await assertRead(found, cursors, through);
-      if (count > 0) await found.truncatePrefix(through);
+      const wanted = Math.max(0, through - firstIndex + 1);
+      if (wanted > 0 && !settings.dropUnread) await assertRead(found, through);
+      // A cluster that still runs version 6 of the named logs has no holds, and does not know `dropUnread`.
+      let held = wanted > 0 ? await found.truncatePrefix(through) : 0;
+      if (held > 0 && settings.dropUnread) held = await found.truncatePrefix(through, { dropUnread: true });
+      const count = wanted - held;
       if (settings.json) printJson({ count, firstIndex: firstIndex + count });
       else print(`dropped ${formatCounted(count, 'record')}; ${found.name} begins at ${firstIndex + count}`);
     });

@@ -5,12 +5,15 @@
 
 import { type MachineType, machineClient } from '../../../apps/typed/client/machine-client.ts';
 import { describeMachine } from '../../../apps/typed/client/outcomes.ts';
+import { keyOfCall } from '../../../apps/typed/client/routing.ts';
 import type { MachineDescription } from '../../../apps/typed/format/calls.ts';
 import { isRefusal } from '../../../apps/typed/format/refusal.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { nearest } from '../../../base/options.ts';
+import { shardOf } from '../../../base/shard-of.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, choice, type Settings, text, toggle } from '../../options/options.ts';
-import { shardContacts } from '../../options/shards.ts';
+import { keyedShard, readShards, shardContacts } from '../../options/shards.ts';
 import { note, print, printAll, printable } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
 import { valueToJson } from './json.ts';
@@ -26,6 +29,10 @@ const options = {
   idempotencyScope: anyText('scope')({
     description: 'Scope of the idempotency key, such as a tenant. Equal keys in two scopes are different keys.',
   }),
+  key: anyText('key')({
+    description:
+      "With --shard and the name of a machine: the key that picks the shard. Not needed if the machine's `shardKeys` find it in the input.",
+  }),
   watch: toggle({ description: 'Print the answer of a query, and print it again whenever it changes.' }),
   as: choice({
     description: 'Which one to call if a command and a query have the same name.',
@@ -33,6 +40,7 @@ const options = {
     choices: ['either', 'command', 'query'],
   }),
   ...shardContacts,
+  shard: keyedShard,
 };
 
 function parseInput(json: string | undefined): unknown {
@@ -62,6 +70,37 @@ function kindOf(machine: MachineDescription, settings: Settings<typeof options>)
   throw badOption(printable(`${problem}; commands: ${commands}; queries: ${queries}`));
 }
 
+const NOT_TYPED = 'which was not made by defineMachine: nothing was done';
+
+/** Returns the label of the shard that gets the call. If `--shard` names a machine, the call's key picks the shard. */
+async function shardFor(settings: Settings<typeof options>, input: unknown): Promise<string | undefined> {
+  const { shard: name, handler = '' } = settings;
+  if (name === undefined || name.includes('/')) {
+    if (settings.key === undefined) return name;
+    throw badOption('--key picks one shard of a machine, so give --shard the name of that machine, like seats');
+  }
+  const labels = (await readShards(settings, settings.workers)).map(({ label }) => label as string);
+  if (labels.length === 1) return name;
+  const key = settings.key ?? keyOfCall((await describeAny(settings, labels)).shardKeys, handler, input);
+  if (key !== null) return labels[shardOf(key, labels.length)];
+  const problem = `the machine ${name} has ${labels.length} shards, and its \`shardKeys\` give ${handler} no key`;
+  throw badOption(printable(`${problem}; add --key, or name one of ${labels[0]} to ${labels.at(-1)}`));
+}
+
+/** Asks one shard after the other, so that a shard that has halted does not fail the calls to the others. */
+async function describeAny(
+  settings: Settings<typeof options>,
+  [shard, ...others]: readonly string[],
+): Promise<MachineDescription> {
+  try {
+    await using client = await connectTo({ ...settings, shard }, NOT_TYPED);
+    return await describeMachine(client, { deadlineMillis: DEADLINE_MILLIS });
+  } catch (error) {
+    if (others.length === 0 || !isScriptoriumError(error) || error.code !== 'HALTED') throw error;
+    return await describeAny(settings, others);
+  }
+}
+
 export const call = defineCommand({
   name: 'call',
   examples: [`hold '{"seat":"A1","user":"ann"}' --idempotency-key order-7`, 'view --watch'],
@@ -75,7 +114,7 @@ export const call = defineCommand({
     if (idempotencyScope !== undefined && idempotencyKey === undefined)
       throw badOption('--idempotency-scope needs --idempotency-key; add the key, or leave out the scope');
     const deadlineMillis = DEADLINE_MILLIS;
-    await using client = await connectTo(settings, 'which was not made by defineMachine: nothing was done');
+    await using client = await connectTo({ ...settings, shard: await shardFor(settings, input) }, NOT_TYPED);
     const kind = kindOf(await describeMachine(client, { deadlineMillis }), settings);
     const { commands, queries, watch } = machineClient<MachineType>(client);
     try {

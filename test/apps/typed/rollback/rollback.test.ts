@@ -158,7 +158,7 @@ test('kept states encode to the bytes of the golden files', () => {
   second.call('draw', '50', 'key');
   second.call('pay', 1);
   const back = new Running(till(2), new Running(till(3), second));
-  const pieces = Array.from(back.machine.snapshot!(), (piece) => Buffer.from(piece)).slice(2);
+  const pieces = Array.from(back.machine.snapshot!(), (piece) => Buffer.from(piece)).slice(3);
   const golden = (runtime: number): string[] =>
     JSON.parse(readFileSync(join(ROOT, `test/golden/machines/kept-states-v${runtime}.json`), 'utf8'));
   const rewritten = (from: readonly Buffer[], writtenBy: number, runtime: number): string[] => {

@@ -21,8 +21,8 @@ test('the trace contexts in a snapshot, their query and the stage times have the
     handlers: [{ position: 4, micros: 5 }],
   };
   const encoded = {
-    // The trace contexts follow the head and the names of the fields. An empty piece ends each of the three lists.
-    snapshot: Buffer.concat([...copy.machine.snapshot!()].slice(2, 7)),
+    // The trace contexts follow the head, the names of the fields and the placement. An empty piece ends each of the three lists.
+    snapshot: Buffer.concat([...copy.machine.snapshot!()].slice(3, 8)),
     query: encodeTracesQuery([{ log: 'jobs', logId: 2, index: 3 }]),
     answer: TRACES.encode([trace, null]),
     stageTimes: withStageTimes(new Uint8Array(0), times),

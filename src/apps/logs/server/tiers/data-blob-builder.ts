@@ -166,6 +166,7 @@ function exactCutOf(trim: Trim, { dataBlob, offset, firstIndex }: Extent, record
   let index = firstIndex;
   let skip = 0;
   for (; skip < records.length; skip = recordAfter(records, skip), index++) {
+    if (index >= trim.heldIndex) break;
     const isExcess = skip < trim.excessBytes && index < trim.lastIndex;
     if (index >= trim.firstIndex && recordTime(records, skip) >= trim.beforeMillis && !isExcess) break;
   }

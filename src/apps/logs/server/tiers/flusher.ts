@@ -24,10 +24,18 @@
 import { systemClock } from '../../../../base/clock.ts';
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { assert } from '../../../../core/assert.ts';
-import { type Compaction, PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
+import {
+  type Compaction,
+  type HeldLog,
+  PLAN,
+  PLAN_QUERY,
+  SWEEP_START,
+  type SweepPosition,
+} from '../../format/plans.ts';
 import { type Catalog, type DataBlobUsage, decodeCatalog, encodeCatalogQuery } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
+import { MAX_HELD_LOGS, OldHolds } from '../old-holds.ts';
 import { DataBlobBuilder, type DataBlobBuilderHost, send } from './data-blob-builder.ts';
 import { extentBytesOf, type FlushThresholds, maxTailBytesOf, tickMillisOf } from './flush-thresholds.ts';
 import type { ReadErrors } from './load-extents.ts';
@@ -58,6 +66,8 @@ interface Sweep {
   next: SweepPosition | null;
   /** The earliest time, by the cluster's clock, at which a record of the visited logs exceeds its maximum age. */
   dueMillis: number;
+  /** The visited logs in which a reader keeps records from being dropped. */
+  readonly held: HeldLog[];
   hasFailed: boolean;
   /** Total time that the state machine has spent planning this sweep. */
   planningMillis: number;
@@ -90,6 +100,7 @@ const RECLAIMING_PAUSE = 1 / 10;
 const MAX_SLEEP_MILLIS = 60_000;
 
 export class Flusher {
+  readonly oldHolds = new OldHolds();
   readonly #host: FlusherHost;
   readonly #victims: Victims;
   /** The latest error of each job that is currently failing. */
@@ -315,6 +326,7 @@ export class Flusher {
     });
     sweep.hasFailed ||= !isDone;
     if (sweep.next !== null) return isDone;
+    this.oldHolds.swept(sweep.held, this.#host.loggedMillis());
     if (!sweep.hasFailed) this.#errors.delete('compaction');
     const pauseMillis = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.flushing.flushMillis);
     const hasReclaimed = sweep.isReclaiming && sweep.victims.length > 0 && !sweep.hasFailed;
@@ -361,6 +373,7 @@ export class Flusher {
       sweep.planningMillis += systemClock.now() - start;
       builder.add(isReclaiming ? { ...plan, compactions: plan.compactions.filter(leavesVictim) } : plan);
       sweep.next = plan.next;
+      sweep.held.push(...plan.held.slice(0, MAX_HELD_LOGS - sweep.held.length));
       if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
     }
     const readsArchive = builder.readsThrough(this.#host.coldTier()?.through ?? 0);
@@ -430,6 +443,7 @@ function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
     isReclaiming: false,
     next: SWEEP_START,
     dueMillis: NEVER,
+    held: [],
     hasFailed: false,
     planningMillis: 0,
   };

@@ -1,8 +1,8 @@
 /**
  * The snapshot of the named logs, from version 6 on. It is a head, then rows, and then an empty piece. Each row begins
  * with its kind, and a piece holds whole rows. The rows come in this order:
- * 1. Each data blob.
- * 2. Each log, followed by its cursors, its extents and the runs of records in its tail.
+ * 1. The origin of ids, if it is set. Then each data blob.
+ * 2. Each log, followed by its cursors, their holds, its trimming, its extents and the runs of records in its tail.
  * 3. The counter of the consumer groups. Then each group, followed by its pending, waiting and sent-back records.
  * 4. Each stream, followed by its producers.
  *
@@ -97,6 +97,10 @@ const KINDS = {
   sentBack: struct({ owner: u64, index: u64, letter: u64 }),
   stream: STREAM,
   producer: struct({ owner: u64, ...PRODUCER }),
+  // Since version 7:
+  origin: struct({ origin: u64 }),
+  hold: struct({ owner: u64, name: NAME_FIELD, heldId: u64 }),
+  trimming: struct({ owner: u64, trimIndex: u64, dropsUnread: flag }),
 };
 
 export const ROW = union(choice(Object.keys(KINDS)) as codec.Codec<string | number>, KINDS);
@@ -117,7 +121,19 @@ export const formatOf = <Item>(name: string, rowsOf: (item: Item) => Iterable<Ro
 });
 
 /** Each hash begins with a number of its own, so that rows of different kinds cannot stand in for each other. */
-const SEED = { dataBlob: 1, log: 2, span: 3, cursor: 4, extent: 5, group: 6, pending: 7, waiting: 8, sentBack: 9 };
+const SEED = {
+  dataBlob: 1,
+  log: 2,
+  span: 3,
+  cursor: 4,
+  extent: 5,
+  group: 6,
+  pending: 7,
+  waiting: 8,
+  sentBack: 9,
+  hold: 10,
+  trimming: 11,
+};
 
 function checksumOf(row: Row): number {
   switch (row.kind) {
@@ -131,6 +147,11 @@ function checksumOf(row: Row): number {
       return ownedBy(row.owner, hashOfExtent(row.extent));
     case 'run':
       return ownedBy(row.owner, checksumOfRecords(row));
+    case 'hold':
+      return ownedBy(row.owner, hashOfHold(row.name, row.heldId));
+    case 'trimming':
+      return ownedBy(row.owner, hashOfTrimming(row));
+    case 'origin':
     case 'groupCounter':
       return 0;
     case 'group':
@@ -163,6 +184,12 @@ export function hashOfSpan(firstIndex: number, tailIndex: number, retention: Fie
 }
 
 export const hashOfCursor = (name: string, position: number): number => mixNumber(mixText(SEED.cursor, name), position);
+
+export const hashOfHold = (name: string, heldId: number): number => mixNumber(mixText(SEED.hold, name), heldId);
+
+/** A log with the defaults has no such row, so their hash is 0. */
+export const hashOfTrimming = ({ trimIndex, dropsUnread }: Fields<'trimming'>): number =>
+  trimIndex === 0 && !dropsUnread ? 0 : mixWord(mixNumber(SEED.trimming, trimIndex), Number(dropsUnread));
 
 export function hashOfExtent({ dataBlob, offset, firstIndex, count, bytes, oldestMillis }: Extent): number {
   const ofPlace = mixWord(mixNumber(SEED.extent, dataBlob), offset);

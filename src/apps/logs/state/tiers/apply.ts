@@ -2,12 +2,13 @@
  * Applies the operations of the flusher, the leader's job that moves records of named logs into data blobs:
  * - `openDataBlob` allocates the id for a new data blob.
  * - `commitDataBlob` reports that this data blob has been written, and which records it holds.
- * - `cut` trims a log's oldest records, as the log's retention requires.
+ * - `cut` trims a log's oldest records, as the log's retention or an unfinished trim requires.
  *
  * The flusher planned each operation from an earlier state, so each is checked against the current state. Any part that
  * is no longer valid has no effect.
  */
 import { type Answer, STATUS } from '../../format/operations.ts';
+import type { LogReader } from '../../format/readers.ts';
 import {
   type CommitDataBlob,
   type Cut,
@@ -20,12 +21,21 @@ import {
 import type { Records } from '../records.ts';
 import type { Ledger } from './ledger.ts';
 
+/** What this folder needs of one log. ../table.ts explains the fields. */
+export interface TrimmedLog {
+  readonly id: number;
+  readonly records: Records;
+  readonly trimIndex: number;
+  readonly dropsUnread: boolean;
+}
+
 /** What this folder needs of the table of logs. */
 export interface Logs {
   readonly ledger: Ledger;
   /** True while retention is suspended after a restore. */
   readonly isHeld: boolean;
-  at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Records };
+  at(name: string): TrimmedLog;
+  slowestReaderOf(name: string): LogReader | null;
   /** Returns the records of a log for a change; null if there is no such log. */
   recordsToChange(name: string): Records | null;
   namesFrom(name: string): Iterable<string>;
@@ -70,9 +80,17 @@ function cut(logs: Logs, operation: Cut): Answer {
   const { maxAgeMillis, maxBytes } = operation.retention;
   if (records === null || records.retention.maxAgeMillis !== maxAgeMillis || records.retention.maxBytes !== maxBytes)
     return STALE;
+  const reader = logs.at(operation.log).dropsUnread ? null : logs.slowestReaderOf(operation.log);
+  if (operation.firstIndex > heldIndexOf(records, reader)) return STALE;
   records.cut(operation);
   return { status: STATUS.done, value: 0 };
 }
+
+/** Returns the index of the first record that `reader` needs and that the log still has. */
+export const heldIndexOf = ({ firstIndex }: Records, reader: LogReader | null): number =>
+  reader === null || reader.position >= Number.MAX_SAFE_INTEGER
+    ? Number.MAX_SAFE_INTEGER
+    : Math.max(firstIndex, reader.position + 1);
 
 /** Returns the records of the log, or null if the log was deleted or replaced by another log of the same name. */
 function recordsOf(logs: Logs, { log, id }: LogIdentity): Records | null {

@@ -19,7 +19,7 @@ import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Tr
 import { countOf, joined, recordTime } from '../../format/records.ts';
 import { type Extent, IN_MEMORY, type LogIdentity } from '../../format/tiers.ts';
 import type { Records } from '../records.ts';
-import type { Logs } from './apply.ts';
+import { heldIndexOf, type Logs } from './apply.ts';
 import { Ledger } from './ledger.ts';
 
 /** Maximum number of logs and extents that one query visits. */
@@ -80,7 +80,10 @@ class Planner {
       this.#visits++;
       const { id, records } = logs.at(log);
       const start = log === from.log ? from.index : 0;
-      const index = isFlush ? this.#flush({ log, id }, records, start) : this.#compact({ log, id }, records, start);
+      const trimmedTo = isFlush || start > 0 || this.#isHeld ? null : this.#trim(logs, log);
+      const index = isFlush
+        ? this.#flush({ log, id }, records, start)
+        : this.#compact({ log, id }, records, trimmedTo ?? start);
       if (index !== null) return { ...this.#plan, next: { log, index } };
     }
     return this.#plan;
@@ -123,16 +126,33 @@ class Planner {
   }
 
   /**
-   * Plans a log's trim and compactions from `start` on. Returns the index to continue at, or null if the log is done.
+   * Plans to drop what a log's retention and its last trim want gone, as far as the readers allow. Returns the index of
+   * the first record that is sure to stay, or null if there is nothing to drop.
    */
+  #trim(logs: Logs, log: string): number | null {
+    const { id, records, trimIndex, dropsUnread } = logs.at(log);
+    const retained = excessOf(records, this.#query.nowMillis);
+    const wanted = trimIndex < retained.firstIndex ? retained : exactly(trimIndex + 1, retained.beforeMillis);
+    const wantedIndex = wanted.firstIndex + Number(dropsFirstRecord(records, wanted));
+    // Finding the slowest reader takes time, and most logs have nothing to drop.
+    const reader = trimOf({ log, id }, records, wanted) === null ? null : logs.slowestReaderOf(log);
+    const heldIndex = heldIndexOf(records, reader);
+    const isHeldBack = heldIndex < wantedIndex && !(dropsUnread && wanted === retained);
+    let allowed = dropsUnread ? wanted : { ...wanted, heldIndex };
+    if (isHeldBack) allowed = dropsUnread && retained.firstIndex >= heldIndex ? retained : exactly(heldIndex, 0);
+    if (isHeldBack && reader !== null) this.#plan.held.push({ log, id, wantedIndex, reader });
+    // A record that is held waits for its reader, and not for a time.
+    if (!isHeldBack || dropsUnread) this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
+    const trim = trimOf({ log, id }, records, allowed);
+    if (trim === null) return null;
+    this.#plan.trims.push(trim);
+    this.#count(trim.extent?.bytes ?? 0);
+    return trim.firstIndex;
+  }
+
+  /** Plans a log's compactions from `start` on. Returns the index to continue at, or null if the log is done. */
   #compact(identity: LogIdentity, records: Records, start: number): number | null {
-    const trim = start === 0 && !this.#isHeld ? trimOf(identity, records, this.#query.nowMillis) : null;
-    if (trim !== null) {
-      this.#plan.trims.push(trim);
-      this.#count(trim.extent?.bytes ?? 0);
-    }
-    if (!this.#isHeld) this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
-    for (let position = records.positionOf(trim?.firstIndex ?? start); position < records.extents.length; ) {
+    for (let position = records.positionOf(start); position < records.extents.length; ) {
       if (this.#isFull) return records.extents.at(position).firstIndex;
       const extents = this.#compactionAt(records, position);
       if (extents.length > 0) this.#plan.compactions.push({ extents, ...identity });
@@ -199,24 +219,47 @@ keepShape(
   ),
 );
 
-/**
- * Returns what to drop from the start of a log, or null if there is nothing to drop. Two kinds of record are dropped:
- * those that exceed the log's maximum age or size, and those that were already trimmed but still take space in the
- * log's first extent.
- */
-function trimOf(identity: LogIdentity, records: Records, nowMillis: number): Trim | null {
-  const { retention, extents } = records;
-  const beforeMillis = Math.max(0, nowMillis - (retention.maxAgeMillis ?? nowMillis));
+/** The records to drop from the start of a log. ../../format/plans.ts explains the fields. */
+type Excess = Pick<Trim, 'firstIndex' | 'beforeMillis' | 'excessBytes' | 'heldIndex'>;
+
+const exactly = (firstIndex: number, beforeMillis: number): Excess => ({
+  firstIndex,
+  beforeMillis,
+  excessBytes: 0,
+  heldIndex: Number.MAX_SAFE_INTEGER,
+});
+
+/** Returns the records that exceed the log's maximum age or size. */
+function excessOf(records: Records, nowMillis: number): Excess {
+  const beforeMillis = Math.max(0, nowMillis - (records.retention.maxAgeMillis ?? nowMillis));
   const size = boundaryBySize(records);
   const firstIndex = Math.max(records.firstIndex, size.index, beforeMillis > 0 ? records.indexSince(beforeMillis) : 0);
-  const position = records.positionOf(firstIndex);
-  const lastIndex = records.nextIndex - 1;
-  const found = position < extents.length ? records.ownPartOf(position) : null;
-  const excessBytes = found?.firstIndex === size.index && size.index < lastIndex ? size.excessBytes : 0;
-  const mustRead =
-    found !== null && (found.firstIndex < firstIndex || found.oldestMillis < beforeMillis || excessBytes > 0);
-  if (!mustRead && firstIndex === records.firstIndex) return null;
-  return { retention, firstIndex, extent: mustRead ? found : null, beforeMillis, excessBytes, lastIndex, ...identity };
+  const cutsBySize = extentAt(records, firstIndex)?.firstIndex === size.index && size.index < records.nextIndex - 1;
+  return { ...exactly(firstIndex, beforeMillis), excessBytes: cutsBySize ? size.excessBytes : 0 };
+}
+
+/** Returns the extent that has the record `index`, or null if the record is not in an extent. */
+function extentAt(records: Records, index: number): Extent | null {
+  const position = records.positionOf(index);
+  return position < records.extents.length ? records.ownPartOf(position) : null;
+}
+
+/** Whether it is known, without reading its extent, that the record `firstIndex` must go too. */
+function dropsFirstRecord(records: Records, { firstIndex, beforeMillis, excessBytes }: Excess): boolean {
+  const found = extentAt(records, firstIndex);
+  return found?.firstIndex === firstIndex && (found.oldestMillis < beforeMillis || excessBytes > 0);
+}
+
+/**
+ * Returns the work that drops `excess`, or null if there is none. The work also drops the records that were already
+ * trimmed, but still take space in the log's first extent.
+ */
+function trimOf(identity: LogIdentity, records: Records, excess: Excess): Trim | null {
+  const found = extentAt(records, excess.firstIndex);
+  const mustRead = found !== null && (found.firstIndex < excess.firstIndex || dropsFirstRecord(records, excess));
+  if (!mustRead && excess.firstIndex === records.firstIndex) return null;
+  const { retention, nextIndex } = records;
+  return { ...identity, ...excess, retention, extent: mustRead ? found : null, lastIndex: nextIndex - 1 };
 }
 
 /** Returns the time at which the log's oldest record exceeds the maximum age, or infinity if that will not happen. */
