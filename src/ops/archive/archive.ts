@@ -135,7 +135,8 @@ export class Archive {
 
   /**
    * Looks for this archive by listing, as a restore does. Call it once something has been archived. Resolves with what is
-   * wrong, or with null. A store can keep and return every object, and still list them wrongly, or not at all.
+   * wrong, or with null. A store can keep and return every object, and still list them wrongly. s3rver 3.7.1 lists no folder that
+   * holds only folders.
    */
   async whyNotFound(signal?: AbortSignal): Promise<string | null> {
     const remedy = 'use a store whose listings work, and allow the worker to list it';

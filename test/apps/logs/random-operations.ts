@@ -13,7 +13,7 @@ import {
   RESERVED,
   RESERVED_QUERY,
 } from '../../../src/apps/logs/format/groups.ts';
-import { encodeOperation, OPERATION, type Operation } from '../../../src/apps/logs/format/operations.ts';
+import { decodeAnswers, encodeOperation, OPERATION, type Operation } from '../../../src/apps/logs/format/operations.ts';
 import { PLAN, PLAN_QUERY, SWEEP_START } from '../../../src/apps/logs/format/plans.ts';
 import { decodeCatalog, encodeCatalogQuery, encodeRead, STATUS_QUERY } from '../../../src/apps/logs/format/queries.ts';
 import {
@@ -73,8 +73,16 @@ export class RandomOperations {
     const entry = (value?: DataBlobRange) => new Entry(index, 1, nowMillis, value);
     const apply =
       (operation: Operation, value?: DataBlobRange): Action =>
-      (machine) =>
-        Buffer.from(machine.apply(encodeOperation(operation), entry(value))!);
+      (machine) => {
+        const result = Buffer.from(machine.apply(encodeOperation(operation), entry(value))!);
+        if (operation.kind === GROUP_OPERATION.receive)
+          this.#reservations.splice(-1, 1, {
+            log: operation.log,
+            id: operation.id,
+            token: decodeAnswers(result, 1)[0]!.value,
+          });
+        return result;
+      };
     if (random.chance(0.002)) {
       const holds = random.chance(0.2);
       return (machine) => machine.clusterRestored!({ lastIndex: index - 1, holds }, entry());
@@ -174,8 +182,7 @@ export class RandomOperations {
       return { kind: GROUP_OPERATION.sendBack, log, id, logId: letters.logId, after: 0, letter: letters.from, index };
     }
     if (this.#reservations.length === 0 || random.chance(0.2)) {
-      // An entry that takes only one number gets its own index.
-      this.#reservations.push({ log, id, token: this.#index });
+      this.#reservations.push({ log, id, token: 0 }); // the answer brings the token
       return { kind: GROUP_OPERATION.receive, log, id, max: 3 };
     }
     return this.#settlement(live);

@@ -298,9 +298,10 @@ test('a move is ignored if it contradicts the log or its data blob is outdated',
   const open = async (): Promise<number> => await world.sender.ask({ kind: TIER_OPERATION.openDataBlob });
   const commit = (dataBlob: number, move: Move) =>
     world.sender.send({ kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [move] });
-  const right = { log: 'a', id: 2, firstIndex: 1, count: 2, bytes: 40, oldestMillis: world.now };
+  const { logId: id } = await world.logs.log('a').status();
+  const right = { log: 'a', id, firstIndex: 1, count: 2, bytes: 40, oldestMillis: world.now };
   const mistakes = [
-    { id: 3 },
+    { id: id + 1 },
     { firstIndex: 2 },
     { firstIndex: 0, count: 3 },
     { count: 4 },

@@ -50,6 +50,7 @@ const PROXIES: Readonly<Record<string, ReverseProxy>> = {
       server.port = ${port}
       server.modules = ("mod_proxy", "mod_deflate")
       deflate.mimetypes = ("text/plain")
+      deflate.allowed-encodings = ("gzip")
       $HTTP["querystring"] =~ "live=sse" { server.stream-response-body = 1 }
       proxy.server = ("" => (("host" => "127.0.0.1", "port" => ${upstream.port})))\n`,
     arguments: () => ['-D', '-f', 'proxy.conf'],

@@ -8,6 +8,7 @@ import { Rig } from '../../../src/apps/testing/rig.ts';
 import { Client, shardOf } from '../../../src/index.ts';
 import { machineClient } from '../../../src/machine.ts';
 import { openSharedPort } from '../../../src/net/shared-port.ts';
+import { runHere } from '../../cli/in-process.ts';
 import { CLUSTER, ScriptedWorker } from './scripted-worker.ts';
 
 const PATIENT = { deadlineMillis: 120_000 };
@@ -94,6 +95,17 @@ test('a client of a machine whose shards are served by different processes', asy
     for (const field of ['logs', 'failedTimers'] as const)
       assert.throws(() => seats[field], { code: 'BAD_OPTION', message: /seats has 2 shards; use `\.shard\(key\)/ });
     assert.equal(inspect({ ...seats }), inspect(await Promise.resolve(seats)));
+  });
+
+  await context.test('`call` picks the shard by `--key`, and asks for a key that it cannot find', async () => {
+    const view = (...flags: string[]) => runHere('call', 'view', '--workers', `127.0.0.1:${ports[0]!.port}`, ...flags);
+    for (const key of ['a', 'd'])
+      assert.equal(JSON.parse((await view('--shard', 'seats', '--key', key)).stdout).A1.user, key);
+    assert.match(
+      (await view('--shard', 'seats')).stderr,
+      /give view no key; add --key, or name one of seats\/0 to seats\/1/,
+    );
+    assert.match((await view('--shard', 'seats/1', '--key', 'a')).stderr, /give --shard the name of that machine/);
   });
 
   await context.test('needs no key for a machine with one shard', async () => {

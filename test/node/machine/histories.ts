@@ -15,8 +15,9 @@ import { EXPIRY, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.
 import { TIER_OPERATION } from '../../../src/apps/logs/format/tiers.ts';
 import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
-import { DELIVER, SKIP_DELIVERY, START } from '../../../src/apps/typed/deliveries/format.ts';
+import { DELIVER, encodeDelivery, SKIP_DELIVERY, START } from '../../../src/apps/typed/deliveries/format.ts';
 import { type Call, encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
+import { PLACE } from '../../../src/apps/typed/format/placement.ts';
 import { RUNTIME_VERSION } from '../../../src/apps/typed/runtime/bundle.ts';
 import { encodeValue } from '../../../src/apps/typed/values/index.ts';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
@@ -34,6 +35,9 @@ export interface History {
 
 const STEPS = 150;
 const STEP_MILLIS = 300;
+/** What the named logs add to the index of an entry to make an id or a token. It follows from the time of step 1. */
+const ORIGIN = STEP_MILLIS * 1000 + 1;
+const HOLD_STEPS = [STEPS - 5, STEPS + 5];
 const RETRY_STEPS = [STEPS - 2, STEPS + 3];
 const MARKED_STEPS = [STEPS - 1, STEPS + 4];
 
@@ -57,10 +61,10 @@ function storeCommand(random: Random): Uint8Array {
   return random.chance(0.2) ? encodeTransaction([words(), words()]) : encodeCommand(words());
 }
 
-/** Step 1 makes a group, which gets the id 1. Each fifth step then takes a record, whose token is the step's index. */
+/** Step 1 makes a group, and each fifth step then takes a record. The id and the tokens follow from the steps' indexes. */
 function groupCommand(random: Random, index: number): Uint8Array {
   const log = 'jobs';
-  const id = 1;
+  const id = ORIGIN + 1;
   const record = Buffer.from('job');
   const settings = { ackMillis: 7 * STEP_MILLIS, maxPending: 3, maxDeliveries: 2, deadLetter: 'failed' };
   if (index === 1) return encodeOperation({ kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings });
@@ -79,10 +83,10 @@ function groupCommand(random: Random, index: number): Uint8Array {
       log,
       id,
       index: at,
-      token: index,
+      token: ORIGIN + index,
       millis: settings.ackMillis,
     })),
-    { kind, log, id, index: some, token: index, millis: STEP_MILLIS },
+    { kind, log, id, index: some, token: ORIGIN + index, millis: STEP_MILLIS },
     { kind: GROUP_OPERATION.deadLetter, log, id, index: random.integer(1, 4), record },
   ];
   return Buffer.concat(operations.map(encodeOperation));
@@ -94,8 +98,9 @@ function groupCommand(random: Random, index: number): Uint8Array {
  */
 function retryCommand(index: number): Uint8Array {
   const log = 'retried';
-  const id = RETRY_STEPS[0]!;
-  const token = index === id ? id + 1 : index;
+  const id = ORIGIN + RETRY_STEPS[0]!;
+  const isFirst = index === RETRY_STEPS[0];
+  const token = isFirst ? id + 1 : ORIGIN + index;
   const settings = { ackMillis: STEP_MILLIS, maxPending: 2, maxDeliveries: 2, deadLetter: 'given-up' };
   const settlement = { log, id, token, millis: STEP_MILLIS };
   const operations: Operation[] = [
@@ -103,7 +108,7 @@ function retryCommand(index: number): Uint8Array {
     { kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings },
     { kind: GROUP_OPERATION.receive, log, id, max: 2 },
     ...[1, 2, 3].map((at) => ({ kind: GROUP_OPERATION.deliverShared, index: at, ...settlement })),
-    ...[1, index === id ? 3 : 2].map((at) => ({ kind: GROUP_OPERATION.release, index: at, ...settlement })),
+    ...[1, isFirst ? 3 : 2].map((at) => ({ kind: GROUP_OPERATION.release, index: at, ...settlement })),
     ...[1, 2].map((at) => ({ kind: GROUP_OPERATION.deadLetter, log, id, index: at, record: Buffer.from('job') })),
   ];
   return Buffer.concat(operations.map(encodeOperation));
@@ -138,7 +143,33 @@ function markedCommand(index: number): Uint8Array {
   return Buffer.concat(operations.map((operation) => encodeOperation(operation)));
 }
 
+/** Cursors of each kind hold a log against a trim before the snapshot. Afterwards they move on, one after the other. */
+function holdCommand(index: number): Uint8Array {
+  const log = 'held';
+  const position = index === HOLD_STEPS[0] ? 1 : 3;
+  const trim = { kind: OPERATION.truncatePrefix, log, fence: 0, upTo: 5 };
+  const records = [...'abc'].map((letter) => Buffer.from(letter));
+  const operations: Operation[] = [
+    { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records },
+    { kind: OPERATION.hold, log, cursor: { name: 'delivery:till', position: position - 1 } },
+    trim,
+    {
+      kind: OPERATION.setCursor,
+      log: 'reader',
+      fence: 0,
+      cursor: { name: 'of-held', position },
+      basedOn: { log, logId: 0, index: position },
+    },
+    { kind: OPERATION.setCursor, log, fence: 0, cursor: { name: 'delivery:till', position: 0 } },
+    trim,
+    { ...trim, upTo: position + 1, dropUnread: true },
+    { kind: TIER_OPERATION.setRetention, log, fence: 0, retention: { maxBytes: 100 }, dropUnread: true } as Operation,
+  ];
+  return Buffer.concat(operations.map((operation) => encodeOperation(operation)));
+}
+
 function logsCommand(random: Random, index: number): Uint8Array {
+  if (HOLD_STEPS.includes(index)) return holdCommand(index);
   if (MARKED_STEPS.includes(index)) return markedCommand(index);
   if (RETRY_STEPS.includes(index)) return retryCommand(index);
   if (index % 5 === 2) return streamCommand(random, index);
@@ -174,7 +205,8 @@ function deliveryCommand(index: number): Uint8Array {
   const [, , skip, last] = DELIVERY_STEPS;
   if (index === skip) return SKIP_DELIVERY.encode({ source, index: 3 });
   const rest = { source, to: at(5), obstacle: null };
-  if (index === last) return DELIVER.encode({ ...rest, command: 'deposit', from: at(3), events: [event(4, 1)] });
+  const trace = `00-${'1'.repeat(32)}-${'a'.repeat(16)}-01`;
+  if (index === last) return encodeDelivery({ ...rest, command: 'deposit', from: at(3), events: [event(4, 1)], trace });
   return DELIVER.encode({
     ...rest,
     command: 'withdraw',
@@ -185,6 +217,8 @@ function deliveryCommand(index: number): Uint8Array {
 
 function typedCommand(random: Random, index: number): Uint8Array {
   if (DELIVERY_STEPS.includes(index)) return deliveryCommand(index);
+  if (index === STEPS - 7) return PLACE.encode({ position: 1, shards: 2, memoryBytes: 2 ** 26 });
+  if (index === STEPS + 7) return Uint8Array.of(TYPED_COMMAND.evictKeys);
   if (index % 10 === 0) return Uint8Array.of(TYPED_COMMAND.fire);
   if (index % 10 === 5) return logsCommand(random, 3);
   const call = (): Call => {
