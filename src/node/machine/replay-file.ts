@@ -24,7 +24,7 @@ const VERSION = 1;
  * - `applying`: the entry that is being applied now, or 0. The thread overwrites this field alone, so it comes first.
  * - `suspect`: the entry in which the process last ended, or 0.
  */
-export const REPLAY_RECORD = struct({ applying: u64, suspect: u64, version: u32 });
+const REPLAY_RECORD = struct({ applying: u64, suspect: u64, version: u32 });
 
 function ignoringErrors<T>(work: () => T): T | null {
   try {

@@ -131,4 +131,16 @@ export const FROZEN_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'snapshot-not-frozen',
     patches: [{ file: 'node/machine/sessions.js', find: 'this.#preserved?.has(session) === false', replace: 'false' }],
   },
+  {
+    name: 'a snapshot lacks the entries before its end',
+    ...inFrozenSnapshots,
+    caughtBy: 'answer-not-rebuilt',
+    patches: [
+      {
+        file: 'node/worker/snapshots/frozen-snapshot.js',
+        find: 'finish(writer, frozen.described)',
+        replace: 'finish(writer, { ...frozen.described, id: this.#worker.driver.applier.base(frozen.described).id })',
+      },
+    ],
+  },
 ];

@@ -52,6 +52,7 @@ const unverified = (name: string, patch: Patch, ...faults: readonly FaultName[])
   faults,
 });
 
+/** A bug that shows only if a fault hits a moment of milliseconds belongs to the simulators, and not in this list. */
 const BUGS: readonly ServerMutant[] = [
   known('the leader counts itself', 'partition'),
   withoutFastPath(known('acknowledge before fsync', 'power-loss')),
@@ -88,8 +89,6 @@ const BUGS: readonly ServerMutant[] = [
   },
   known('a proposal that may still be committed is called not executed', 'kill', 'partition'),
   known('a read is answered before the state machine has applied what the read must see', 'kill'),
-  known('reads are served without asking the scribes', 'partition', 'one-way'),
-  known('reads are confirmed by answers given before they arrived', 'partition'),
   patched(
     'a learner serves reads without asking the leader',
     {
@@ -108,15 +107,6 @@ const BUGS: readonly ServerMutant[] = [
     },
     'partition',
     'kill',
-  ),
-  patched(
-    'a leader commits what it has sent as soon as any scribe answers',
-    {
-      file: 'core/worker/leadership.js',
-      find: 'state.advanceCommit(durable);',
-      replace: 'state.advanceCommit(state.log.tail.index);',
-    },
-    'partition',
   ),
   patched(
     'all proposals of a batch get the results of the first',
@@ -150,16 +140,6 @@ const BUGS: readonly ServerMutant[] = [
       replace: 'new Sessions().restore(pieces);',
     },
     'snapshot',
-  ),
-  patched(
-    'a snapshot lacks the entries before its end',
-    {
-      file: 'node/worker/snapshots/frozen-snapshot.js',
-      find: 'finish(writer, frozen.described)',
-      replace: 'finish(writer, { ...frozen.described, id: this.#worker.driver.applier.base(frozen.described).id })',
-    },
-    'snapshot',
-    'kill-all',
   ),
   patched(
     'new code starts without the state of the old',

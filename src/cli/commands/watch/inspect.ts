@@ -28,7 +28,7 @@ const sizeOf = ({ bytes, snapshotBytes }: InspectReport['logs'][number]): string
 const MAX_LOGS = 20;
 
 /** Reads a journal without changing it. Rejects if not even the journal's identity can be read. */
-export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
+async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
   const found = await inspectDirectory(directory, maxBlocks);
   if (found.identity === null && found.failure !== null) throw found.failure.error;
   return found;

@@ -22,7 +22,7 @@ import type { Records } from '../records.ts';
 import type { Ledger } from './ledger.ts';
 
 /** What this folder needs of one log. ../table.ts explains the fields. */
-export interface TrimmedLog {
+interface TrimmedLog {
   readonly id: number;
   readonly records: Records;
   readonly trimIndex: number;
