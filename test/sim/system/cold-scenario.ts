@@ -130,6 +130,44 @@ export async function coldDataBlobs(world: World): Promise<void> {
   );
 }
 
+/**
+ * Snapshots follow each other faster than a slow store takes them, and the scribes are told to keep no log behind a
+ * snapshot. The archive falls behind. Data blobs must still leave the scribes, so that the writes go on.
+ */
+export async function coldBehindSnapshots(world: World): Promise<void> {
+  const { cluster } = await start(world, (cluster) => {
+    cluster.workerOptions = {
+      archive: { ...ARCHIVE, tiering: true },
+      machine: cluster.operator.load('logs.js').NAMED_LOGS,
+      flushing: { flushBytes: 128 * KIBIBYTE, flushMillis: 500 },
+      snapshotLogBytes: KIBIBYTE * KIBIBYTE,
+      retainLogBytes: 0,
+      retainLogMillis: 0,
+    };
+  });
+  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
+  world.bucket.maxDelayMillis = world.random.pick([300, 1000, 3000]);
+  const bulk = (await new LogWorkload(cluster).connect('bulk')).log('bulk');
+  const progress = () => archiveStats(leaderOf(cluster))?.progress;
+  const records = (2 * DISK_BYTES) / RECORD_BYTES;
+  for (let count = 0, movedAt = world.schedule.now; count < records; ) {
+    const code = await codeOf(bulk.append(recordOf(count + 1), { at: count + 1 }));
+    if (code === null || code === 'INDEX_TAKEN') [count, movedAt] = [count + 1, world.schedule.now];
+    else await world.sleep(250);
+    demand(
+      world.schedule.now - movedAt < 120_000,
+      PROGRESS,
+      () => `${code} at ${count}: ${JSON.stringify(progress())}`,
+    );
+  }
+  demand(await world.until(120_000, () => progress()?.lagMillis === 0), PROGRESS, () => JSON.stringify(progress()));
+  world.bucket.maxDelayMillis = 10;
+  let index = 0;
+  for await (const { bytes } of bulk.read())
+    demand(recordOf(++index).equals(bytes), 'record-changed', () => `bulk#${index}`);
+  demand(index === records, 'record-lost', () => `bulk ends at ${index} of ${records}`);
+}
+
 /** Starts a cluster whose scribes have small disks. Only the first `workers` of its three workers run. */
 async function startSmall(world: World, workers: number, tiering = true) {
   const cluster = new Cluster(world, LEDGER, 3);

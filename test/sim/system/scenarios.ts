@@ -12,7 +12,7 @@ import { busyDataBlobs, missedDataBlobs, slowNewcomer } from './catch-up-scenari
 import { chunkedSnapshots, chunksOnSmallDisks, copiedChunks } from './chunk-scenarios.ts';
 import { agedSnapshot, clocks, foundersClock, loneClock, restorersClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
-import { changingArchiveWorkers, coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
+import { changingArchiveWorkers, coldBehindSnapshots, coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { fleetAct, fleetLife } from './fleet-scenarios.ts';
@@ -613,6 +613,7 @@ export const SCENARIOS = {
   tiering,
   unmountedShare,
   foreignDataBlobs,
+  coldBehindSnapshots,
   coldDataBlobs,
   unsharedFolder,
   changingArchiveWorkers,
