@@ -28,7 +28,7 @@ export class MachineHandles {
         return new EmbeddedShard(labelOf(machine, position), { ...node, thread: { caller, request, typedCode } });
       });
       this.#shards.set(name, shards);
-      return [name, wholeMachine(sharded(name, shards), shards)];
+      return [name, wholeMachine(sharded(name, shards), shards, machine.routes)];
     });
     this.byName = Object.freeze(Object.fromEntries(handles));
     if (hasWorker) return;

@@ -1,5 +1,7 @@
 /** The data that passes between the thread of a shard, the thread that supervises it, and the application's thread. */
+
 import type { MessagePort } from 'node:worker_threads';
+import type { Routes } from '../../apps/typed/client/routing.ts';
 import type { Receive } from '../../apps/typed/deliveries/options.ts';
 import type { Fingerprints } from '../../apps/typed/format/fingerprints.ts';
 import type { MovedSocket } from '../../net/moved-socket.ts';
@@ -30,6 +32,8 @@ export interface ServedMachine {
   readonly memoryBytes?: number | undefined;
   /** The events that the machine receives. They must have passed `checkReceives`. Default: none. */
   readonly receives?: readonly Receive[] | undefined;
+  /** What routes calls to its shards. Absent if the application has no definition of the machine. */
+  readonly routes?: Routes | undefined;
   /** For each shard, the memory in which the application gathers its commands. Absent if no application calls. */
   readonly commandMemories?: readonly SharedArrayBuffer[];
 }

@@ -1,6 +1,9 @@
 /** Checks the option `machines` of `startNode`, and bundles each machine once. This runs in the application's thread. */
+
 import type { MachineType } from '../../apps/typed/client/machine-client.ts';
+import type { Routes } from '../../apps/typed/client/routing.ts';
 import { checkReceives } from '../../apps/typed/deliveries/options.ts';
+import type { CheckedDefinition, Machine } from '../../apps/typed/format/definition.ts';
 import { checkMachineEntry } from '../../apps/typed/shard-options.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, integer, OBJECT } from '../../base/options.ts';
@@ -50,7 +53,15 @@ export async function servedMachinesOf(machines: object, secrets: unknown): Prom
     });
     const bytes = Math.max(MIN_COMMAND_MEMORY_BYTES, COMMAND_MEMORY_BYTES / 2 ** Math.ceil(Math.log2(shards)));
     const commandMemories = Array.from({ length: shards }, () => new SharedArrayBuffer(bytes));
-    served.push({ name, source: portable(source), shards, receives, quotaBytes, memoryBytes, commandMemories });
+    const routes = routesOf((machine as Partial<Machine>).definition);
+    served.push({ name, source: portable(source), routes, shards, receives, quotaBytes, memoryBytes, commandMemories });
   }
   return served;
+}
+
+/** Returns undefined if the application does not know the machine's `shardKeys`. The node then asks its shards. */
+function routesOf(definition: CheckedDefinition | undefined): Routes | undefined {
+  if (definition?.shardKeys == null) return undefined;
+  const { commands, queries, shardKeys } = definition;
+  return { commands: Object.keys(commands), queries: Object.keys(queries), shardKeys };
 }

@@ -101,6 +101,10 @@ export class Runner {
     this.#crashLocation = crashLocation;
   }
 
+  get sessionBytes(): number {
+    return this.#sessions.tableBytes;
+  }
+
   get sessions(): number {
     return this.#sessions.size;
   }

@@ -1,6 +1,6 @@
 /**
- * The session table, which makes commands take effect exactly once. All workers have the same table, because only log
- * entries change it.
+ * The session table, which makes commands take effect exactly once. All workers have the same sessions and answers, because only
+ * log entries change them. Only how many results a worker keeps depends on its memory.
  *
  * A client opens a session and numbers its calls. A call consists of one or more commands, each in its own log entry.
  * For each call that has taken effect, the table remembers an *answer*: the call's place in the log, and the *results*
@@ -29,6 +29,8 @@ const MAX_TABLE_BYTES = 64 * 1024 * 1024;
  * session does no harm, so only the sessions that were used within this time count for the bound `sessions`.
  */
 const ACTIVE_MILLIS = 600_000;
+/** The estimated memory of a session without its answers. */
+const SESSION_BYTES = 400;
 /** The estimated memory of an answer without its results. */
 const ANSWER_BYTES = 200;
 /** The memory of one element of `Session.answers`, whether or not the element holds an answer. */
@@ -114,6 +116,11 @@ export class Sessions {
   /** @param memoryBytes - The memory that the table lives in. */
   constructor(memoryBytes = Number.POSITIVE_INFINITY) {
     this.#maxResultsBytes = Math.min(MAX_RESULTS_BYTES, memoryBytes * MEMORY_SHARE);
+  }
+
+  /** The estimated memory of the table without its results, in bytes. */
+  get tableBytes(): number {
+    return this.#tableBytes + SESSION_BYTES * this.#sessions.size;
   }
 
   get size(): number {

@@ -322,6 +322,7 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   meter = new MemoryMeter(gauge);
   if (!task.isCopy) meter.quotaBytes = task.memoryBytes ?? null;
   meter.measureDeferredBytes = () => runner?.deferredHeapBytes() ?? 0;
+  meter.measureSessionBytes = () => runner?.sessionBytes ?? 0;
   meter.runs(task.program);
   const machine = await create(task).catch(rethrowExplained);
   if (typeof machine === 'string') return outcomeOf(machine);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { NamedLog } from '../../../src/apps/logs/client/named-log.ts';
+import { STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
 import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
@@ -33,6 +34,10 @@ const READERS: Readonly<Record<string, (given: Filled, index: number) => Promise
     given.other.append(Buffer.alloc(1), { cursor: { name: 'mailer', position }, ...seen(given, position) }),
   'the cursor of an append that has the name of the log': ({ other }, position) =>
     other.append(Buffer.alloc(1), { cursor: { name: 'orders', position } }),
+  'such a cursor that `setCursor` has created': async ({ other }, position) => {
+    await other.setCursor('orders', position - 1);
+    await other.append(Buffer.alloc(1), { cursor: { name: 'orders', position } });
+  },
 };
 
 for (const [name, pass] of Object.entries(READERS))
@@ -51,7 +56,7 @@ for (const [name, pass] of Object.entries(READERS))
     assert.deepEqual([await firstIndexOf(log), await log.readers().then(({ length }) => length)], [9, 1]);
   });
 
-test('a hold ends with its cursor, with the log of its cursor, and with the log that it holds', async (context) => {
+test('a hold ends with its cursor and with the log of its cursor, but outlasts the log that it holds', async (context) => {
   const given = await filled(context);
   const { log, other } = given;
   await log.setCursor('own', 1);
@@ -66,7 +71,7 @@ test('a hold ends with its cursor, with the log of its cursor, and with the log 
   await other.setCursor('mailer', 2, seen(given, 2));
   await log.delete();
   await log.appendBatch(recordsOf(5));
-  assert.equal(await log.truncatePrefix(5), 0);
+  assert.equal(await log.truncatePrefix(5), 3);
 });
 
 test('a group holds its unfinished records, and the dead letters that it retries', async (context) => {
@@ -96,6 +101,9 @@ test('`dropUnread` breaks a hold', async (context) => {
   assert.equal(await log.truncatePrefix(10), 6);
   await world.pass(5000);
   assert.equal(await firstIndexOf(log), 8);
+  await world.sender.send({ kind: STREAM_OPERATION.retain, log: 'orders', retention: { maxBytes: 1 } });
+  await world.pass(5000);
+  assert.equal(await firstIndexOf(log), 8, 'a retention that is set over HTTP waits again');
 });
 
 test('retention drops exactly the excess that the reader has passed, and the flusher then sleeps', async (context) => {
@@ -155,15 +163,14 @@ test('a hold raises an alarm when it has kept the same records for a minute', as
   assert.deepEqual([await details(5000), await firstIndexOf(log)], [[], 7]);
 });
 
-test('version 6 has no holds, and the cursors that it has set hold their log once they move', async (context) => {
+test('version 6 has no holds, and the cursors that it has set hold their logs after the upgrade', async (context) => {
   const [old, local] = [new LocalLogs(factoryOfVersion(6)), new LocalLogs()];
   context.after(() => [old, local].map(({ server }) => server.stop()));
   await old.logs.log('orders').appendBatch(recordsOf(5));
   await old.logs.log('orders').setCursor('mailer', 1);
   assert.equal(await old.logs.log('orders').truncatePrefix(2), 0);
   local.restart(old.pieces());
-  await local.logs.log('orders').setCursor('mailer', 3);
-  assert.equal(await local.logs.log('orders').truncatePrefix(5), 2);
+  assert.equal(await local.logs.log('orders').truncatePrefix(5), 3);
 });
 
 describe('a machine that is created again, as after a restore to before its creation', () => {

@@ -212,6 +212,34 @@ describe('a delivery', () => {
     assert.deepEqual(shards.senders[0]!.records('held'), []);
   });
 
+  test('holds the new events of a sender that was restored to before its cursor', async (t) => {
+    const shards = new Shards(t);
+    shards.hold('a');
+    const backup = new Running(seats, shards.senders[0]);
+    shards.hold('b', 'c');
+    const first = shards.lead();
+    await shards.untilCharged('a', 'b', 'c');
+    first.stepDown();
+    (backup.machine as BuiltInStateMachine).clusterRestored?.(
+      { lastIndex: 1, holds: false },
+      new Entry(2 ** 32, 1, shards.nowMillis),
+    );
+    shards.senders[0] = backup;
+    shards.hold('x', 'y', 'z');
+    await shards.lead().alarm('stuck-delivery', /restored/);
+    assert.equal(shards.holds().get('delivery:billing'), 1);
+  });
+
+  test('can be ended before its first event, and then holds nothing', async (t) => {
+    const shards = new Shards(t);
+    const first = shards.lead();
+    await until('the cursor', async () => (await shards.deliveries().list())[0]);
+    first.stepDown();
+    await shards.lead(0, null).alarm('stuck-delivery', /without seats:held/);
+    assert.equal(await shards.deliveries().skip({ source: 'seats:held', stuckAt: 0 }), true);
+    await until('the end of the hold', async () => shards.holds().size === 0 || undefined);
+  });
+
   test('continues the trace of the call that has emitted the event', async (t) => {
     const shards = new Shards(t);
     const trace = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
@@ -333,7 +361,12 @@ describe('a delivery', () => {
       leader.stepDown();
       leader = shards.lead(0, receive);
     };
-    const skip = () => shards.deliveries().skip({ source: 'seats/0:held', stuckAt: 2 });
+    const skip = () =>
+      until('a skip of both sources', async () => {
+        const all = await shards.deliveries().list();
+        if (all.some(({ stuckAt }) => stuckAt === null)) return undefined;
+        return (await Promise.all(all.map((one) => shards.deliveries().skip(one)))).every(Boolean);
+      });
     shards.hold('a');
     await shards.untilCharged('a');
     failOver(null);

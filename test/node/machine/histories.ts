@@ -36,7 +36,7 @@ export interface History {
 const STEPS = 150;
 const STEP_MILLIS = 300;
 /** What the named logs add to the index of an entry to make an id or a token. It follows from the time of step 1. */
-const ORIGIN = STEP_MILLIS * 1000 + 1;
+const ID_BASE = STEP_MILLIS * 1000 + 1;
 const HOLD_STEPS = [STEPS - 5, STEPS + 5];
 const RETRY_STEPS = [STEPS - 2, STEPS + 3];
 const MARKED_STEPS = [STEPS - 1, STEPS + 4];
@@ -64,7 +64,7 @@ function storeCommand(random: Random): Uint8Array {
 /** Step 1 makes a group, and each fifth step then takes a record. The id and the tokens follow from the steps' indexes. */
 function groupCommand(random: Random, index: number): Uint8Array {
   const log = 'jobs';
-  const id = ORIGIN + 1;
+  const id = ID_BASE + 1;
   const record = Buffer.from('job');
   const settings = { ackMillis: 7 * STEP_MILLIS, maxPending: 3, maxDeliveries: 2, deadLetter: 'failed' };
   if (index === 1) return encodeOperation({ kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings });
@@ -83,10 +83,10 @@ function groupCommand(random: Random, index: number): Uint8Array {
       log,
       id,
       index: at,
-      token: ORIGIN + index,
+      token: ID_BASE + index,
       millis: settings.ackMillis,
     })),
-    { kind, log, id, index: some, token: ORIGIN + index, millis: STEP_MILLIS },
+    { kind, log, id, index: some, token: ID_BASE + index, millis: STEP_MILLIS },
     { kind: GROUP_OPERATION.deadLetter, log, id, index: random.integer(1, 4), record },
   ];
   return Buffer.concat(operations.map(encodeOperation));
@@ -98,9 +98,9 @@ function groupCommand(random: Random, index: number): Uint8Array {
  */
 function retryCommand(index: number): Uint8Array {
   const log = 'retried';
-  const id = ORIGIN + RETRY_STEPS[0]!;
+  const id = ID_BASE + RETRY_STEPS[0]!;
   const isFirst = index === RETRY_STEPS[0];
-  const token = isFirst ? id + 1 : ORIGIN + index;
+  const token = isFirst ? id + 1 : ID_BASE + index;
   const settings = { ackMillis: STEP_MILLIS, maxPending: 2, maxDeliveries: 2, deadLetter: 'given-up' };
   const settlement = { log, id, token, millis: STEP_MILLIS };
   const operations: Operation[] = [

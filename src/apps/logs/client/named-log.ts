@@ -280,8 +280,8 @@ export class NamedLog<Value = Uint8Array> {
 
   /**
    * Stores a reader's position under a name. `status` returns all cursors. Position 0 removes the cursor. Trims and
-   * retention keep the records after the position: those of this log, or of the log of `basedOn` if that is the record
-   * at `position`.
+   * retention keep the records after the position: those of the log of `basedOn` if that is the record at `position`,
+   * and otherwise those of this log, and of a log that has the cursor's name.
    * @example await orders.setCursor('mailer', 3);
    * @throws FULL if there would be too many logs, or more than 10,000 cursors in this log; FENCED, LOG_DELETED,
    * BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
@@ -297,8 +297,8 @@ export class NamedLog<Value = Uint8Array> {
 
   /**
    * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
-   * Records that one of the `readers` has yet to read are dropped only when it has passed them. Resolves with their
-   * number, which is 0 if the trim is complete.
+   * Records that one of the `readers` has yet to read are dropped only when it has passed them. Resolves with the
+   * number of records that wait so, which is 0 if the trim is complete.
    * @example await orders.truncatePrefix(100);
    * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.

@@ -12,8 +12,8 @@ export interface LogReader {
   /** The name of the group or of the cursor. */
   readonly name: string;
   /**
-   * The log that has the group or the cursor. It is another log than the one that is held if a cursor was set with
-   * `basedOn`, or if a group is retrying its dead letters.
+   * The log that has the group or the cursor. It is another log than the one that is held if a cursor is kept with
+   * the reader's output, or if a group is retrying its dead letters.
    */
   readonly log: string;
   /** The reader needs the records after this index. */

@@ -1,43 +1,54 @@
 /**
  * A reader that keeps its position in the cluster would lose records if its log were trimmed past that position. So every
  * such reader *holds* the log: trims and retention drop only the records that all readers have passed. The readers are
- * consumer groups (groups.ts) and cursors. A delivery to another machine holds its source with a cursor.
+ * consumer groups (groups.ts) and cursors. A delivery to another machine holds the sender's log with a cursor. (The hold
+ * of a restored cluster, `LogTable.isHeld`, is something else: it suspends all expiry.)
  *
- * A cursor need not be stored in the log that it reads. A program that derives one log from another moves its cursor
- * together with each append, and so keeps it in the log that it writes. This file finds the cursors that hold a log,
- * wherever they are stored.
+ * A cursor need not be stored in the log that it reads, its *source*. A program that derives one log from another moves
+ * its cursor together with each append, and so keeps it in the log that it writes. A cursor's source is known once it
+ * was moved with `basedOn`, or by an append, whose cursor has the name of its source. Any other cursor holds both logs
+ * that it may mean: its own, and the one with its name. Holding too much loses nothing.
  */
 import type { LogReader } from '../format/readers.ts';
 
 /** The fields of a log that say what its cursors hold. */
 export interface CursorOwner {
-  readonly id: number;
-  readonly name: string;
   readonly cursors: ReadonlyMap<string, number>;
-  /** For each cursor that holds a log, the id of that log. Ids are never reused, so a hold ends with the held log. */
-  readonly heldIds: ReadonlyMap<string, number>;
+  /** The name of the source of each cursor whose source is known. */
+  readonly sources: ReadonlyMap<string, string>;
 }
 
-/** An index that is derived from the logs. It is not stored in snapshots. */
-export class CursorHolds {
-  /** For the id of a log, the other logs that have cursors into it, each with the number of these cursors. */
-  readonly #owners = new Map<number, Map<CursorOwner, number>>();
+/** Finds the cursors that hold a log, wherever they are stored. It is derived from the logs, and not in snapshots. */
+export class CursorIndex {
+  readonly #ownerNamed: (name: string) => CursorOwner;
+  /** For the name of a log, the cursors of other logs that hold it. Each is its log's name, a space, and its own name. */
+  readonly #elsewhere = new Map<string, Set<string>>();
 
-  /** Notes that `owner` has one cursor more (1) or less (-1) that holds the log `heldId`. */
-  count(owner: CursorOwner, heldId: number, change: 1 | -1): void {
-    if (heldId === owner.id) return;
-    const owners = this.#owners.get(heldId) ?? new Map<CursorOwner, number>();
-    const count = (owners.get(owner) ?? 0) + change;
-    if (count > 0) owners.set(owner, count);
-    else owners.delete(owner);
-    if (owners.size > 0) this.#owners.set(heldId, owners);
-    else this.#owners.delete(heldId);
+  constructor(ownerNamed: (name: string) => CursorOwner) {
+    this.#ownerNamed = ownerNamed;
   }
 
-  *readersOf(held: CursorOwner): Generator<LogReader, void> {
-    for (const owner of [held, ...(this.#owners.get(held.id)?.keys() ?? [])])
-      for (const [name, heldId] of owner.heldIds)
-        if (heldId === held.id) yield { kind: 'cursor', name, log: owner.name, position: owner.cursors.get(name) ?? 0 };
+  /** `source` is undefined if the source of the cursor is not known. */
+  add(log: string, cursor: string, source: string | undefined): void {
+    const held = source ?? cursor;
+    if (held !== log)
+      this.#elsewhere.set(held, (this.#elsewhere.get(held) ?? new Set<string>()).add(`${log} ${cursor}`));
+  }
+
+  remove(log: string, cursor: string, source: string | undefined): void {
+    const cursors = this.#elsewhere.get(source ?? cursor);
+    cursors?.delete(`${log} ${cursor}`);
+    if (cursors?.size === 0) this.#elsewhere.delete(source ?? cursor);
+  }
+
+  *readersOf(held: string): Generator<LogReader, void> {
+    const { cursors, sources } = this.#ownerNamed(held);
+    for (const [name, position] of cursors)
+      if ((sources.get(name) ?? held) === held) yield { kind: 'cursor', name, log: held, position };
+    for (const key of this.#elsewhere.get(held) ?? []) {
+      const [log, name] = key.split(' ') as [string, string];
+      yield { kind: 'cursor', name, log, position: this.#ownerNamed(log).cursors.get(name) ?? 0 };
+    }
   }
 }
 

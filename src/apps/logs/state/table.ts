@@ -8,9 +8,9 @@
  *
  * Restoring a cluster from an archive can lose the newest entries, the "lost history". Clients may still remember log
  * ids and fences from that history, so these numbers must not be given out again. The table therefore never gives out
- * a number below its *origin* plus the index of the entry that it is applying. A restore makes that index jump far
- * ahead, so the numbers jump too. A machine that is created again begins with the same indexes as before. But its origin
- * differs, because the origin is the time of the table's first change.
+ * a number below its *id base* plus the index of the entry that it is applying. A restore makes that index jump far
+ * ahead, so the numbers jump too. A machine that is created again begins with the same indexes as before. But its id
+ * base differs, because that is the time of the table's first change.
  */
 
 import type { Bound } from '../../../base/alarms/bounds.ts';
@@ -39,12 +39,12 @@ import { isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import type { LogsReport } from '../format/queries.ts';
 import type { LogReader } from '../format/readers.ts';
 import { isStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
-import { type Extent, KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
+import { type Extent, KEEP_ALL, type Retention, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
 import { LOGS_VERSION, OLDEST_LOGS_VERSION } from '../format/versions.ts';
 import { boundOfLog, CURSORS, DATA_BLOBS, LOGS } from './bounds.ts';
 import { countWhile } from './count-while.ts';
 import { Groups } from './groups.ts';
-import { CursorHolds } from './holds.ts';
+import { CursorIndex, type CursorOwner } from './holds.ts';
 import { Lanes } from './lanes.ts';
 import { Records } from './records.ts';
 import {
@@ -52,8 +52,8 @@ import {
   HEAD,
   type Head,
   hashOfCursor,
-  hashOfHold,
   hashOfLog,
+  hashOfSource,
   hashOfTrimming,
   misplacedRow,
   ROW,
@@ -67,14 +67,13 @@ import { Ledger } from './tiers/ledger.ts';
 import type { Run } from './tiers/tail.ts';
 
 /** A read-only view of one log. */
-export interface NamedRecords extends Lineage {
+export interface NamedRecords extends Lineage, CursorOwner {
   readonly isClosed: boolean;
   /** Whether the log holds the events of a typed state machine, and refuses all other appends. */
   readonly isOwned: boolean;
   readonly records: Records;
   /** The last fence that `acquire` has issued for this log; 0 if it has issued none. */
   readonly fence: number;
-  readonly cursors: ReadonlyMap<string, number>;
   /** A trim has asked to drop the records up to this index, but has had to leave some to readers. 0 if none has. */
   readonly trimIndex: number;
   /** Whether retention drops records even if a reader holds them. */
@@ -86,8 +85,7 @@ interface Log extends NamedRecords, Member {
   readonly name: string;
   records: Records;
   cursors: Map<string, number>;
-  /** See holds.ts. */
-  heldIds: Map<string, number>;
+  sources: Map<string, string>;
 }
 
 const FORMAT = formatOf('the named logs', (log: Log) => {
@@ -107,7 +105,7 @@ const FORMAT = formatOf('the named logs', (log: Log) => {
   } as const;
   const cursors = log.cursors.size === 0 ? NO_CURSORS : new Map(log.cursors);
   const readers: Row[] = [];
-  for (const [name, heldId] of log.heldIds) readers.push({ kind: 'hold', owner: id, name, heldId });
+  for (const [name, source] of log.sources) readers.push({ kind: 'source', owner: id, name, source });
   const { trimIndex, dropsUnread } = log;
   if (trimIndex > 0 || dropsUnread) readers.push({ kind: 'trimming', owner: id, trimIndex, dropsUnread });
   return rowsOfLog(row, cursors, readers, records.extents.copy(), tail.runs());
@@ -134,10 +132,11 @@ const MAX_LOGS = 2 ** 23;
 const MAX_CURSORS = 10_000;
 const MAX_CURSORS_IN_VERSION_5 = 1000;
 
-/** Keeps the origin, which counts microseconds, and all numbers above it within the safe integers at any time. */
-const ORIGIN_PERIOD_MILLIS = 2 ** 42;
+/** Keeps the id base, which counts microseconds, and all numbers above it within the safe integers at any time. */
+const ID_BASE_PERIOD_MILLIS = 2 ** 42;
 
 const NO_CURSORS: Map<string, number> = new Map();
+const NO_SOURCES: Map<string, string> = new Map();
 const NOTHING: NamedRecords = {
   id: 0,
   epochs: NO_EPOCHS,
@@ -146,6 +145,7 @@ const NOTHING: NamedRecords = {
   records: new Records(new Ledger()),
   fence: 0,
   cursors: NO_CURSORS,
+  sources: NO_SOURCES,
   trimIndex: 0,
   dropsUnread: false,
 };
@@ -169,14 +169,14 @@ export class LogTable {
       log.records = this.at(source).records.fork(lastIndex + 1, log.id);
     },
     close: (name) => this.#change(this.#open(name), { isClosed: true }),
-    setRetention: (name, retention) => this.#open(name).records.setRetention(retention),
+    setRetention: (name, retention) => this.#retain(name, retention, false),
     delete: (name) => this.#delete(name),
   });
   readonly #logs = new Map<string, Log>();
   readonly #partitions = new Partitions(FORMAT);
   readonly #names = new SortedNames();
   readonly #lanes = new Lanes();
-  readonly #holds = new CursorHolds();
+  readonly #cursorIndex = new CursorIndex((name) => this.at(name));
   readonly #maxCursors: number;
   readonly #mostCursors: Fullest;
   /**
@@ -192,7 +192,7 @@ export class LogTable {
   /** The highest id of a log or of an epoch (see ../format/epochs.ts) so far. */
   #lastId = 0;
   /** See the top of this file. It is 0 before the first change, and before version 7. */
-  #origin = 0;
+  #idBase = 0;
   #isHeld = false;
   /** The logs changed since the last `takeChanged`; null if no operation was applied since. Not stored in snapshots. */
   #changed: Set<string> | null = null;
@@ -241,16 +241,13 @@ export class LogTable {
 
   /** The lowest id, fence or token that the entry being applied may give out. */
   get lowestNumber(): number {
-    return this.#origin + this.ledger.index;
+    return this.#idBase + this.ledger.index;
   }
 
   /** Yields the readers of a log. From version 7 on, they hold it (holds.ts). */
   *readersOf(name: string): Generator<LogReader, void> {
     yield* this.groups.readersOf(name);
-    const log = this.#logs.get(name);
-    if (log === undefined) return;
-    if (this.version >= 7) return yield* this.#holds.readersOf(log);
-    for (const [cursor, position] of log.cursors) yield { kind: 'cursor', name: cursor, log: name, position };
+    yield* this.#cursorIndex.readersOf(name);
   }
 
   /** Returns the reader that holds the most records of a log; null if no reader holds the log. */
@@ -293,7 +290,7 @@ export class LogTable {
    */
   clusterRestored({ holds }: RestoreMark, { index }: EntryContext): void {
     this.#isHeld ||= holds;
-    this.#lastId = Math.max(this.#lastId, this.#origin + index);
+    this.#lastId = Math.max(this.#lastId, this.#idBase + index);
     for (const log of this.#logs.values()) this.#beginEpoch(log);
   }
 
@@ -304,8 +301,8 @@ export class LogTable {
   }
 
   /** A machine declares its logs before any entry has told it the time. So their records get their ids from here on. */
-  #setOrigin(timestampMillis: number): void {
-    this.#origin = (timestampMillis % ORIGIN_PERIOD_MILLIS) * 1000 + 1;
+  #setIdBase(timestampMillis: number): void {
+    this.#idBase = (timestampMillis % ID_BASE_PERIOD_MILLIS) * 1000 + 1;
     this.#lastId = Math.max(this.#lastId, this.lowestNumber);
     for (const log of this.#logs.values()) if (log.records.nextIndex === 1) this.#beginEpoch(log);
   }
@@ -358,7 +355,7 @@ export class LogTable {
   #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
     this.ledger.index = index;
-    if (this.#origin === 0 && this.version >= 7) this.#setOrigin(timestampMillis);
+    if (this.#idBase === 0 && this.version >= 7) this.#setIdBase(timestampMillis);
     this.#lastId = Math.max(this.#lastId, this.lowestNumber);
     if (name === null) return;
     this.#changed.add(name);
@@ -440,11 +437,8 @@ export class LogTable {
     if (refusal !== null) return refusal;
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
-    if (cursor !== null) {
-      // Without `basedOn`, the cursor of an append says which log it reads only by having that log's name.
-      const namedId = log.heldIds.get(cursor.name) ?? this.#logs.get(cursor.name)?.id;
-      this.#moveCursor(log, cursor, this.#baseIdOf(cursor, basedOn) ?? namedId);
-    }
+    if (cursor !== null)
+      this.#moveCursor(log, cursor, sourceIn(basedOn, cursor) ?? log.sources.get(cursor.name) ?? cursor.name);
     // `records.isJson` means that the client has validated its records as JSON, which only a JSON stream requires.
     // For any other log, `details: [1]` tells the client that it can skip this validation from now on.
     const wasCheckNeedless = isOutOfLine(records) && records.isJson && !this.streams.isJson(log.id);
@@ -473,14 +467,8 @@ export class LogTable {
     if (cursor.position === 0 && !this.#logs.has(name)) return DONE;
     const refusal = this.#refusal(this.#logs.get(name), cursor);
     if (refusal !== null) return refusal;
-    const log = this.#open(name);
-    this.#moveCursor(log, cursor, this.#baseIdOf(cursor, basedOn) ?? log.heldIds.get(cursor.name) ?? log.id);
+    this.#moveCursor(this.#open(name), cursor, sourceIn(basedOn, cursor));
     return DONE;
-  }
-
-  /** A cursor that is set to the very record on which its change is based reads that record's log. Returns its id. */
-  #baseIdOf({ position }: Cursor, basedOn: RecordId | undefined): number | undefined {
-    return basedOn?.index === position ? this.at(basedOn.log).id : undefined;
   }
 
   #hold(name: string, { name: cursor, position }: Cursor): Answer {
@@ -489,7 +477,7 @@ export class LogTable {
     const refusal = this.#refusal(log, { name: cursor, position: 1 });
     if (refusal !== null) return refusal;
     this.#storeCursor(log, cursor, position);
-    this.#storeHold(log, cursor, log.id);
+    this.#storeSource(log, cursor, name);
     return DONE;
   }
 
@@ -509,10 +497,14 @@ export class LogTable {
     if (retention === KEEP_ALL && !this.#logs.has(name)) return DONE;
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
+    this.#retain(name, retention, dropUnread === true && retention !== KEEP_ALL);
+    return DONE;
+  }
+
+  #retain(name: string, retention: Retention, dropsUnread: boolean): void {
     const log = this.#open(name);
     log.records.setRetention(retention);
-    this.#change(log, { dropsUnread: dropUnread === true && retention !== KEEP_ALL });
-    return DONE;
+    this.#change(log, { dropsUnread });
   }
 
   #delete(name: string): void {
@@ -521,8 +513,11 @@ export class LogTable {
     if (log === undefined) return;
     this.#partitions.remove(log);
     log.records.deleted();
-    for (const [cursor, position] of log.cursors) this.#count(log, -hashOfCursor(cursor, position));
-    for (const [cursor, heldId] of log.heldIds) this.#countHold(log, cursor, heldId, -1);
+    for (const [cursor, position] of log.cursors) {
+      this.#count(log, -hashOfCursor(cursor, position));
+      this.#cursorIndex.remove(name, cursor, log.sources.get(cursor));
+    }
+    for (const [cursor, source] of log.sources) this.#count(log, -hashOfSource(cursor, source));
     this.#count(log, -hashOfLog(log) - hashOfTrimming(log));
     this.#logs.delete(name);
     this.#names.delete(name);
@@ -563,7 +558,7 @@ export class LogTable {
       records: new Records(this.ledger, id),
       fence: 0,
       cursors: NO_CURSORS,
-      heldIds: NO_CURSORS,
+      sources: NO_SOURCES,
       trimIndex: 0,
       dropsUnread: false,
       partition: null,
@@ -577,7 +572,7 @@ export class LogTable {
     return log;
   }
 
-  #change(log: Log, changes: Partial<Omit<NamedRecords, 'id' | 'records' | 'cursors'>>): void {
+  #change(log: Log, changes: Partial<Omit<NamedRecords, 'id' | 'records' | keyof CursorOwner>>): void {
     const before = hashOfLog(log) + hashOfTrimming(log);
     this.#partitions.changing(log);
     Object.assign(log, changes);
@@ -589,37 +584,41 @@ export class LogTable {
     this.ledger.checksumOfLogs.add(ownedBy(id, change));
   }
 
-  /** The position 0 removes the cursor. Without `heldId`, the cursor goes on holding the log that it held, if any. */
-  #moveCursor(log: Log, { name, position }: Cursor, heldId?: number): void {
-    this.#storeCursor(log, name, position === 0 ? null : position);
-    if (position === 0) this.#storeHold(log, name, null);
-    else if (heldId !== undefined && this.version >= 7) this.#storeHold(log, name, heldId);
+  /** The position 0 removes the cursor. Without `source`, the cursor keeps the source that it has, if any. */
+  #moveCursor(log: Log, { name, position }: Cursor, source?: string): void {
+    if (position === 0) this.#removeCursor(log, name);
+    else this.#storeCursor(log, name, position);
+    if (position > 0 && source !== undefined && this.version >= 7) this.#storeSource(log, name, source);
   }
 
-  #storeHold(log: Log, name: string, heldId: number | null): void {
-    const old = log.heldIds.get(name) ?? null;
-    if (old === heldId) return;
-    if (old !== null) this.#countHold(log, name, old, -1);
-    if (heldId === null) return void log.heldIds.delete(name);
-    if (log.heldIds === NO_CURSORS) log.heldIds = new Map();
-    log.heldIds.set(name, heldId);
-    this.#countHold(log, name, heldId, 1);
-  }
-
-  #countHold(log: Log, name: string, heldId: number, sign: 1 | -1): void {
-    this.#count(log, sign * hashOfHold(name, heldId));
-    this.#holds.count(log, heldId, sign);
-  }
-
-  #storeCursor(log: Log, name: string, position: number | null): void {
+  #storeCursor(log: Log, name: string, position: number): void {
     const old = log.cursors.get(name);
-    if (old !== undefined) this.#count(log, -hashOfCursor(name, old));
-    if (position === null) return void log.cursors.delete(name);
     if (log.cursors === NO_CURSORS) log.cursors = new Map();
     log.cursors.set(name, position);
-    this.#count(log, hashOfCursor(name, position));
+    this.#count(log, hashOfCursor(name, position) - (old === undefined ? 0 : hashOfCursor(name, old)));
+    if (old !== undefined) return;
     const logName = log.name;
-    if (old === undefined) this.#mostCursors.grew(logName, () => this.at(logName).cursors.size);
+    this.#cursorIndex.add(logName, name, undefined);
+    this.#mostCursors.grew(logName, () => this.at(logName).cursors.size);
+  }
+
+  #storeSource(log: Log, name: string, source: string): void {
+    const old = log.sources.get(name);
+    if (old === source) return;
+    if (log.sources === NO_SOURCES) log.sources = new Map();
+    log.sources.set(name, source);
+    this.#count(log, hashOfSource(name, source) - (old === undefined ? 0 : hashOfSource(name, old)));
+    this.#cursorIndex.remove(log.name, name, old);
+    this.#cursorIndex.add(log.name, name, source);
+  }
+
+  #removeCursor(log: Log, name: string): void {
+    const [position, source] = [log.cursors.get(name), log.sources.get(name)];
+    if (position === undefined) return;
+    log.cursors.delete(name);
+    log.sources.delete(name);
+    this.#count(log, -hashOfCursor(name, position) - (source === undefined ? 0 : hashOfSource(name, source)));
+    this.#cursorIndex.remove(log.name, name, source);
   }
 
   /** Returns null in version 5, whose snapshot cannot be written from a frozen state. */
@@ -627,7 +626,7 @@ export class LogTable {
     if (this.version < 6) return null;
     return joinFrozen([
       frozenValue(FORMAT.name, HEAD, this.#head),
-      ...(this.#origin === 0 ? [] : [frozenValue(FORMAT.name, ROW, { kind: 'origin', origin: this.#origin })]),
+      ...(this.#idBase === 0 ? [] : [frozenValue(FORMAT.name, ROW, { kind: 'idBase', idBase: this.#idBase })]),
       this.ledger.freeze(),
       this.#partitions.freeze(this.ledger.checksumOfLogs.value),
       this.groups.freeze(),
@@ -686,8 +685,8 @@ export class LogTable {
     let log: Log | null = null;
     for (const row of rows)
       switch (row.kind) {
-        case 'origin':
-          this.#origin = row.origin;
+        case 'idBase':
+          this.#idBase = row.idBase;
           break;
         case 'dataBlob':
           this.ledger.addDataBlob(row.id, row.bytes, row.hasOutOfLineValues);
@@ -701,13 +700,13 @@ export class LogTable {
           break;
         }
         case 'cursor':
-        case 'hold':
+        case 'source':
         case 'trimming':
         case 'extent':
         case 'run':
           if (log?.id !== row.owner) throw misplacedRow();
           if (row.kind === 'cursor') this.#storeCursor(log, row.name, row.position);
-          else if (row.kind === 'hold') this.#storeHold(log, row.name, row.heldId);
+          else if (row.kind === 'source') this.#storeSource(log, row.name, row.source);
           else if (row.kind === 'trimming')
             this.#change(log, { trimIndex: row.trimIndex, dropsUnread: row.dropsUnread });
           else log.records.restore(row);
@@ -721,6 +720,10 @@ export class LogTable {
       }
   }
 }
+
+/** A cursor that is set to the very record on which its change is based reads that record's log. */
+const sourceIn = (basedOn: RecordId | undefined, { position }: Cursor): string | undefined =>
+  basedOn?.index === position ? basedOn.log : undefined;
 
 const DONE: Answer = { status: STATUS.done, value: 0 };
 const OWNED: Answer = { status: STATUS.owned, value: 0 };

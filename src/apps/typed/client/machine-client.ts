@@ -30,7 +30,7 @@ import { CommandSender } from './command-sender.ts';
 import { type EventLogs, logsWithEvents } from './event-logs.ts';
 import { type FailedTimers, failedTimersOf } from './failed-timers.ts';
 import { answerOf, ask, invalidInput, type Reader } from './outcomes.ts';
-import { type RoutedField, Router } from './routing.ts';
+import { type RoutedField, Router, type Routes } from './routing.ts';
 import { withCommandSpans, withQuerySpans, withTrace } from './spans.ts';
 import { Watches } from './watches.ts';
 
@@ -213,14 +213,15 @@ export function machineClient<Of extends MachineType>(
 
 /**
  * Joins the clients of all shards into the client of their machine. A single shard itself becomes that client.
- * `services` are the same shards, by position.
+ * `services` are the same shards, by position. `routes` is given if the program has the machine's definition.
  */
 export function wholeMachine<Of extends MachineType, Shard extends MachineClient<Of> = MachineClient<Of>>(
   machine: Sharded<Shard>,
   services: readonly LogService[],
+  routes?: Routes,
 ): ShardedMachineClient<Of> & Sharded<Shard> {
   const { shards } = machine;
-  const direct = shards.length === 1 ? shards[0]! : routingClient<Of>(machine, services);
+  const direct = shards.length === 1 ? shards[0]! : routingClient<Of>(machine, services, routes);
   return Object.assign(direct, machine, { queryAll: queriesOfAll<Of>(shards) });
 }
 
@@ -228,31 +229,28 @@ export function wholeMachine<Of extends MachineType, Shard extends MachineClient
 function routingClient<Of extends MachineType>(
   machine: Sharded<MachineClient<Of>>,
   services: readonly LogService[],
+  routes: Routes | undefined,
 ): MachineClient<Of> {
-  type Method = (input: unknown, options?: object) => never;
-  const router = new Router(machine, services);
-  const routed = <Result>(
-    field: RoutedField,
-    name: string,
-    input: unknown,
-    options: CallOptions,
-    send: (method: Method, input: unknown) => Promise<Result>,
-  ) =>
-    router.route(
-      { name, input, field, options },
-      (given) => decodeValue(callOf(name, given).input),
-      (shard, given) => send(Reflect.get(shard[field] as object, name) as Method, given),
-    );
+  const router = new Router(machine, services, routes);
+  const routed = (field: RoutedField, name: string, input: unknown, options: CallOptions): Promise<unknown> =>
+    router.route({
+      name,
+      input,
+      field,
+      options,
+      copyInput: () => decodeValue(callOf(name, input).input),
+      send(shard, given, left) {
+        const method = Reflect.get(shard[field] as object, name) as (input: unknown, options: object) => unknown;
+        return Promise.resolve(method(given, field === 'watch' ? options : left));
+      },
+    });
   const calls = (field: RoutedField): object =>
-    byName((name, input, options?: CallOptions) =>
-      routed(field, name, input, options ?? NO_OPTIONS, (method, given) => method(given, options)),
-    );
+    byName((name, input, options: CallOptions = NO_OPTIONS) => routed(field, name, input, options));
   const watch = byName((name, input, options: WatchOptions = NO_OPTIONS) => {
     checkWatchOptions(options);
     return interruptible(services[0]!, options.signal, async function* (signal) {
-      yield* await routed<AsyncIterable<unknown>>('watch', name, input, NO_OPTIONS, async (method, given) =>
-        method(given, { signal }),
-      );
+      const answers = routed('watch', name, input, { signal }) as Promise<AsyncIterable<unknown>>;
+      yield* await answers.catch((error: unknown) => (signal.aborted ? [] : Promise.reject(error)));
     });
   });
   const ofOneShard = (field: string) => ({

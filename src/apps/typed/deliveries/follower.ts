@@ -67,8 +67,11 @@ export class Follower {
   readonly #state: SourceState;
   readonly #traces: RecordTraces;
   readonly #hold: SourceHold;
-  /** Where the hold belongs. */
+  /** The events after this index of the source are still needed, so the hold should be here. */
   #heldIndex = 0;
+  #heldAt = Number.NEGATIVE_INFINITY;
+  /** The move of the hold that is under way, if any. */
+  #moving: Promise<void> | null = null;
 
   /** The follower keeps `state` up to date. */
   constructor(receive: Receive, receiver: Receiver, sender: Sender, state: SourceState) {
@@ -113,46 +116,35 @@ export class Follower {
     /** The last record that was read. All records between the cursor and this one are for other shards. */
     let seen = { ...progress.cursor, origin: progress.cursor.origin || this.#firstOrigin(cursors) };
     let savedAt = Number.NEGATIVE_INFINITY;
-    // The cursor of an earlier sender says nothing about this log, all of which is still to be delivered.
-    this.#heldIndex = this.#isSender(seen) ? seen.index : 0;
-    let heldAt = Number.NEGATIVE_INFINITY;
-    /** The move of the hold that is under way. A sender that cannot write must not keep its events from being delivered. */
-    let moving: Promise<unknown> | null = null;
+    const isSettled = (): boolean =>
+      seen.index === progress.cursor.index && (this.#hold.index === seen.index || this.#hold.isRefused);
     // The first read does not wait, so that a gap is found at once.
-    for (let waitMillis = 0; ; waitMillis = seen.index === this.#hold.index ? WAIT_MILLIS : SAVE_MILLIS) {
+    for (let waitMillis = 0; ; waitMillis = isSettled() ? WAIT_MILLIS : SAVE_MILLIS) {
       signal.throwIfAborted();
-      if (
-        mayWait &&
-        moving === null &&
-        this.#hold.index !== this.#heldIndex &&
-        loggedMillis() - heldAt >= SAVE_MILLIS
-      ) {
-        heldAt = loggedMillis();
-        const end = (): void => {
-          moving = null;
-        };
-        moving = this.hold({ signal }).then(end, end);
-      }
       const position = new Position(this.#receive.event, seen.index + 1, 0, seen.logId);
       const page = await readPage(ask, position.query(mayWait ? waitMillis : 0, MAX_DELIVERED_EVENTS));
       const step = this.#gapIn(page, position, seen) ?? this.#stepThrough(page, seen, progress.obstacle !== null);
+      // After a restore of the sender, the cursor may lie in a history that is lost. A skip goes on after the obstacle.
+      this.#heldIndex = Math.min(progress.cursor.index, step.obstacle?.index ?? Number.POSITIVE_INFINITY);
+      if (mayWait) this.#moveHoldIfDue(signal);
       state.waiting = Math.max(0, page.nextIndex - 1 - seen.index);
       state.behindSinceMillis = page.records[0]?.timestampMillis ?? state.behindSinceMillis;
       const isDue = step.to.index > progress.cursor.index && loggedMillis() - savedAt >= SAVE_MILLIS;
       const isNews =
         step.obstacle === null ? progress.obstacle !== null : !isSamePlace(progress.obstacle, step.obstacle);
-      if (step.events.length > 0 || isDue || isNews) {
+      // A delivery needs a cursor as soon as it holds its source. Without one, nobody could end it (unlisted.ts).
+      if (step.events.length > 0 || isDue || isNews || progress.cursor.origin === 0) {
         const next = await this.#propose(progress.cursor, step, signal);
         if (next === null) return;
         progress = next;
         savedAt = loggedMillis();
-        if (this.#isSender(next.cursor)) this.#heldIndex = next.cursor.index;
       }
       if (step.obstacle !== null) {
-        await moving;
+        await this.#moving;
         throw step.cause;
       }
       seen = step.to;
+      this.#heldIndex = progress.cursor.index;
       state.waiting = page.nextIndex - 1 - seen.index;
       state.failures = 0;
       state.cause = null;
@@ -206,9 +198,15 @@ export class Follower {
     return progress;
   }
 
-  /** False if the place is in the log of an earlier machine with the sender's name. */
-  #isSender({ origin }: Place): boolean {
-    return Math.floor(origin / ORIGINS_PER_SHARD) === this.#sender.shard;
+  /** Moves the hold in the background. A sender that cannot write must not keep its events from being delivered. */
+  #moveHoldIfDue(signal: AbortSignal): void {
+    const nowMillis = this.#receiver.loggedMillis();
+    if (this.#moving !== null || this.#hold.index === this.#heldIndex || nowMillis - this.#heldAt < SAVE_MILLIS) return;
+    this.#heldAt = nowMillis;
+    const end = (): void => {
+      this.#moving = null;
+    };
+    this.#moving = this.hold({ signal }).then(end, end);
   }
 
   /** Resolves with the trace context of each event. A trace that cannot be continued must not hold up the delivery. */
@@ -235,7 +233,7 @@ export class Follower {
       const obstacle = { origin: this.#origin, logId: logIdAt(page, index), index };
       return { to: seen, obstacle, events: [], cause };
     };
-    if (!this.#isSender(seen))
+    if (Math.floor(seen.origin / ORIGINS_PER_SHARD) !== this.#sender.shard)
       return stopAt(0, new Error(`the machine ${from} was deleted and created again, so events may have been lost`));
     const gap = position.gapBefore(page);
     if (gap?.code === 'RANGE_GONE') return stopAt(page.firstIndex - 1, gap);

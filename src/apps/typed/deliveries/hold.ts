@@ -13,6 +13,8 @@ import type { Receiving } from './options.ts';
 export class SourceHold {
   /** The position that this object has stored last; null if it has stored none. */
   index: number | null = null;
+  /** True if the sender has not understood the last move, because it still runs version 6 of the named logs. */
+  isRefused = false;
   readonly #sender: Pick<LogService, 'propose'>;
   readonly #log: string;
   readonly #name: string;
@@ -29,23 +31,28 @@ export class SourceHold {
 
   /** Holds the events after `index`. */
   async moveTo(index: number, options: CallOptions): Promise<void> {
-    await this.#send({ kind: OPERATION.hold, log: this.#log, cursor: { name: this.#name, position: index } }, options);
-    this.index = index;
+    this.isRefused = !(await this.#send(
+      { kind: OPERATION.hold, log: this.#log, cursor: { name: this.#name, position: index } },
+      options,
+    ));
+    this.index = this.isRefused ? null : index;
   }
 
-  release(options: CallOptions): Promise<void> {
+  async release(options: CallOptions): Promise<void> {
     const cursor = { name: this.#name, position: 0 };
-    return this.#send({ kind: OPERATION.setCursor, log: this.#log, fence: 0, cursor }, options);
+    await this.#send({ kind: OPERATION.setCursor, log: this.#log, fence: 0, cursor }, options);
   }
 
-  async #send(operation: Operation, options: CallOptions): Promise<void> {
+  /** Resolves with false if the sender does not know the operation. */
+  async #send(operation: Operation, options: CallOptions): Promise<boolean> {
     try {
       const { result } = await this.#sender.propose(encodeOperation(operation), { ...options, evenIfFull: true });
       const [answer] = decodeAnswers(result, 1);
       if (answer!.status !== STATUS.done) throw refusalOf(operation, answer!);
+      return true;
     } catch (error) {
-      // A sender that still runs version 6 of the named logs has no holds.
-      if (!isScriptoriumError(error) || error.code !== 'COMMAND_FAILED') throw error;
+      if (isScriptoriumError(error) && error.code === 'COMMAND_FAILED') return false;
+      throw error;
     }
   }
 }

@@ -8,7 +8,18 @@ export function keyIn(input: unknown, where: NonNullable<ShardKey>): string | In
   return typeof key === 'string' ? key : issueAt(where, 'this key picks the shard, so it must be a string');
 }
 
-export const issueAt = (where: NonNullable<ShardKey>, message: string): InputIssue => ({
+const OTHER_SHARD = 'this key belongs to shard';
+
+/** The issue with which the shard `position` refuses a key of the shard `owner`. */
+export const otherShardIssue = (where: NonNullable<ShardKey>, owner: number, position: number): InputIssue =>
+  issueAt(
+    where,
+    `${OTHER_SHARD} ${owner}, not to shard ${position}; call the machine itself, without \`shard\` or \`queryAll\``,
+  );
+
+export const isOfOtherShard = ({ message }: InputIssue): boolean => message.startsWith(OTHER_SHARD);
+
+const issueAt = (where: NonNullable<ShardKey>, message: string): InputIssue => ({
   message,
   path: where === true ? [] : [where],
 });

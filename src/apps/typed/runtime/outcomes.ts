@@ -13,7 +13,7 @@ import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler, SchemaIssue } from '../format/definition.ts';
 import type { Placement } from '../format/placement.ts';
 import { isRefusal } from '../format/refusal.ts';
-import { issueAt, keyIn } from '../format/shard-keys.ts';
+import { keyIn, otherShardIssue } from '../format/shard-keys.ts';
 import { encodeValue, nativeCopy } from '../values/index.ts';
 import { isChangeOfFrozen, placeOf, refusalCount, refusalSince } from './determinism.ts';
 
@@ -52,9 +52,7 @@ export function checkShardKey(
   const key = keyIn(input, where);
   if (typeof key !== 'string') throw invalid(name, [key]);
   const owner = shardOf(key, shards);
-  if (owner === position) return;
-  const message = `this key belongs to shard ${owner}, not to shard ${position}; call the machine without picking a shard`;
-  throw invalid(name, [issueAt(where, message)]);
+  if (owner !== position) throw invalid(name, [otherShardIssue(where, owner, position)]);
 }
 
 /** Returns the output of the handler's schema for `input`. Throws a `Rejection` if the input is invalid. */

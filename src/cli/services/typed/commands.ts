@@ -81,7 +81,7 @@ async function shardFor(settings: Settings<typeof options>, input: unknown): Pro
   }
   const labels = (await readShards(settings, settings.workers)).map(({ label }) => label as string);
   if (labels.length === 1) return name;
-  const key = settings.key ?? keyOfCall((await describeAny(settings, labels)).shardKeys, handler, input);
+  const key = settings.key ?? keyOfCall(await describeAny(settings, labels), handler, input);
   if (key !== null) return labels[shardOf(key, labels.length)];
   const problem = `the machine ${name} has ${labels.length} shards, and its \`shardKeys\` give ${handler} no key`;
   throw badOption(printable(`${problem}; add --key, or name one of ${labels[0]} to ${labels.at(-1)}`));

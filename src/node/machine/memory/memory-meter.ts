@@ -103,6 +103,11 @@ export class MemoryMeter {
   #ownBytes = 0;
   /** Returns `BuiltInStateMachine.deferredHeapBytes`. Those bytes count towards both limits. */
   measureDeferredBytes = (): number => 0;
+  /**
+   * The session table must have the same limits on every worker and in every reader of the log, so it cannot take its size
+   * from a quota. Nor can a user free it. So it counts against the heap and the process, but not against the quota.
+   */
+  measureSessionBytes = (): number => 0;
   /** The deferred bytes, measured together with the heap, into which they move over time. */
   #deferredBytes = 0;
   #heapUse: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
@@ -286,7 +291,7 @@ export class MemoryMeter {
     const use = heapUse.share > this.#processUse.share ? heapUse : this.#processUse;
     const { quotaBytes } = this;
     // A shard shows its own quota, unless another limit is nearer and is reached.
-    const ownShare = quotaBytes === null ? 0 : Math.max(1, this.#ownBytes) / quotaBytes;
+    const ownShare = quotaBytes === null ? 0 : Math.max(1, this.#ownBytes - this.measureSessionBytes()) / quotaBytes;
     const showsQuota = quotaBytes !== null && (use.share < FULL_SHARE || ownShare > use.share);
     this.#gauge.show(showsQuota ? { share: ownShare, limitBytes: quotaBytes, isQuota: true } : use);
     this.#gauge.deployUse = this.#deployUse(heapUse.share * this.#heapBytes);

@@ -7,7 +7,8 @@ import { PLACE, UNPLACED } from '../../../../src/apps/typed/format/placement.ts'
 import { placementServiceWith } from '../../../../src/apps/typed/server/placement.ts';
 import { shardOf } from '../../../../src/base/shard-of.ts';
 import type { MemoryUse } from '../../../../src/core/types.ts';
-import { defineMachine } from '../../../../src/machine.ts';
+import { defineMachine, machineClient } from '../../../../src/machine.ts';
+import { sharded } from '../../../../src/node/client/sharded.ts';
 import type { BuiltInStateMachine } from '../../../../src/node/machine/built-in-contract.ts';
 import { testMachines } from '../../../../src/testing.ts';
 import { Running } from './running.ts';
@@ -77,6 +78,25 @@ describe('`shardKeys`', () => {
     for await (const charged of machine.watch.charged('acme')) if (charged.length === 3) break;
     await assert.rejects(machine.queries.count(), { code: 'BAD_OPTION', message: /give count no key.*queryAll/ });
     await assert.rejects(machine.commands.charge({ item: 'd' } as never), { code: 'INVALID_INPUT', message: /tenant/ });
+  });
+
+  test('lets each call that waits for the keys have its own deadline and signal', async () => {
+    const running = new Running(billing);
+    let answer = (): void => {};
+    const asked = new Promise<void>((resolve) => (answer = resolve));
+    const slow = { ...running.service, read: (query: Uint8Array) => asked.then(() => running.service.read(query)) };
+    const { queries } = machineClient<typeof billing>(sharded('billing', [slow, { ...slow }]));
+    const aborting = new AbortController();
+    const [hasty, aborted, patient] = [
+      { deadlineMillis: 1 },
+      { signal: aborting.signal },
+      { deadlineMillis: 600_000 },
+    ].map((options) => queries.charged('acme', options));
+    aborting.abort();
+    await Promise.all([hasty, aborted].map((call) => assert.rejects(call!, { code: 'DEADLINE_BEFORE_SEND' })));
+    answer();
+    assert.deepEqual(await patient, []);
+    await assert.rejects(Reflect.get(queries, 'chargd')(), /no command or query chargd/);
   });
 
   test('lets only one shard accept a key, also after a restart', async () => {

@@ -1,8 +1,8 @@
 /**
  * The snapshot of the named logs, from version 6 on. It is a head, then rows, and then an empty piece. Each row begins
  * with its kind, and a piece holds whole rows. The rows come in this order:
- * 1. The origin of ids, if it is set. Then each data blob.
- * 2. Each log, followed by its cursors, their holds, its trimming, its extents and the runs of records in its tail.
+ * 1. The base of ids, if it is set. Then each data blob.
+ * 2. Each log, followed by its cursors, their sources, its trimming, its extents and the runs of records in its tail.
  * 3. The counter of the consumer groups. Then each group, followed by its pending, waiting and sent-back records.
  * 4. Each stream, followed by its producers.
  *
@@ -98,8 +98,8 @@ const KINDS = {
   stream: STREAM,
   producer: struct({ owner: u64, ...PRODUCER }),
   // Since version 7:
-  origin: struct({ origin: u64 }),
-  hold: struct({ owner: u64, name: NAME_FIELD, heldId: u64 }),
+  idBase: struct({ idBase: u64 }),
+  source: struct({ owner: u64, name: NAME_FIELD, source: NAME_FIELD }),
   trimming: struct({ owner: u64, trimIndex: u64, dropsUnread: flag }),
 };
 
@@ -131,7 +131,7 @@ const SEED = {
   pending: 7,
   waiting: 8,
   sentBack: 9,
-  hold: 10,
+  source: 10,
   trimming: 11,
 };
 
@@ -147,11 +147,11 @@ function checksumOf(row: Row): number {
       return ownedBy(row.owner, hashOfExtent(row.extent));
     case 'run':
       return ownedBy(row.owner, checksumOfRecords(row));
-    case 'hold':
-      return ownedBy(row.owner, hashOfHold(row.name, row.heldId));
+    case 'source':
+      return ownedBy(row.owner, hashOfSource(row.name, row.source));
     case 'trimming':
       return ownedBy(row.owner, hashOfTrimming(row));
-    case 'origin':
+    case 'idBase':
     case 'groupCounter':
       return 0;
     case 'group':
@@ -185,7 +185,7 @@ export function hashOfSpan(firstIndex: number, tailIndex: number, retention: Fie
 
 export const hashOfCursor = (name: string, position: number): number => mixNumber(mixText(SEED.cursor, name), position);
 
-export const hashOfHold = (name: string, heldId: number): number => mixNumber(mixText(SEED.hold, name), heldId);
+export const hashOfSource = (name: string, source: string): number => mixText(mixText(SEED.source, name), source);
 
 /** A log with the defaults has no such row, so their hash is 0. */
 export const hashOfTrimming = ({ trimIndex, dropsUnread }: Fields<'trimming'>): number =>

@@ -131,18 +131,24 @@ class Planner {
    */
   #trim(logs: Logs, log: string): number | null {
     const { id, records, trimIndex, dropsUnread } = logs.at(log);
-    const retained = excessOf(records, this.#query.nowMillis);
-    const wanted = trimIndex < retained.firstIndex ? retained : exactly(trimIndex + 1, retained.beforeMillis);
+    const byRetention = excessOf(records, this.#query.nowMillis);
+    const isByTrim = trimIndex >= byRetention.firstIndex;
+    const wanted = isByTrim ? exactly(trimIndex + 1, byRetention.beforeMillis) : byRetention;
     const wantedIndex = wanted.firstIndex + Number(dropsFirstRecord(records, wanted));
-    // Finding the slowest reader takes time, and most logs have nothing to drop.
-    const reader = trimOf({ log, id }, records, wanted) === null ? null : logs.slowestReaderOf(log);
+    // A retention that drops unread records asks no reader. Nor do most logs, because they have nothing to drop.
+    const asksReaders = (isByTrim || !dropsUnread) && trimOf({ log, id }, records, wanted) !== null;
+    const reader = asksReaders ? logs.slowestReaderOf(log) : null;
     const heldIndex = heldIndexOf(records, reader);
-    const isHeldBack = heldIndex < wantedIndex && !(dropsUnread && wanted === retained);
+    const waitsForReader = reader !== null && heldIndex < wantedIndex;
     let allowed = dropsUnread ? wanted : { ...wanted, heldIndex };
-    if (isHeldBack) allowed = dropsUnread && retained.firstIndex >= heldIndex ? retained : exactly(heldIndex, 0);
-    if (isHeldBack && reader !== null) this.#plan.held.push({ log, id, wantedIndex, reader });
+    if (waitsForReader) {
+      // The trim waits for the reader, but a retention that drops unread records may still go beyond it.
+      allowed = dropsUnread && byRetention.firstIndex >= heldIndex ? byRetention : exactly(heldIndex, 0);
+      this.#plan.held.push({ log, id, wantedIndex, reader });
+      this.#count(0);
+    }
     // A record that is held waits for its reader, and not for a time.
-    if (!isHeldBack || dropsUnread) this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
+    if (!waitsForReader || dropsUnread) this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
     const trim = trimOf({ log, id }, records, allowed);
     if (trim === null) return null;
     this.#plan.trims.push(trim);
