@@ -49,8 +49,9 @@ test('the example page shows each message once, also across reloads', NEEDS_BROW
     const resumed = page.waitForRequest((request) => request.url().startsWith(stream));
     await page.goto(address);
     assert.equal(new URL((await resumed).url()).searchParams.get('offset'), offset);
-    // A proxy answers 502 while the server restarts, and an EventSource then gives up.
-    await page.route(/live=sse/, (route) => route.fulfill({ status: 502 }), { times: 1 });
+    // An EventSource gives up at any status but 200, such as a proxy's 502. A 204 does not count as an error of the page.
+    const headers = { 'access-control-allow-origin': '*' };
+    await page.route(/live=sse/, (route) => route.fulfill({ status: 204, headers }), { times: 1 });
     await page.reload();
     await send('POST', 'last', { 'stream-closed': 'true' });
     await page.getByText('ended').waitFor();

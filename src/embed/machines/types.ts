@@ -48,8 +48,13 @@ export type CheckedMachines<Machines> = {
       : unknown);
 };
 
-/** A named machine of an embedded node, as the set of its shards. */
-export interface EmbeddedMachine<Of extends MachineType = MachineType> extends Sharded<EmbeddedShard<Of>> {
+/**
+ * A named machine of an embedded node, as the set of its shards. A call of its `commands`, `queries` or `watch` goes to
+ * the shard of the call's key, as the machine's `shardKeys` find it.
+ */
+export interface EmbeddedMachine<Of extends MachineType = MachineType>
+  extends Sharded<EmbeddedShard<Of>>,
+    Pick<MachineClient<Of>, 'commands' | 'queries' | 'watch'> {
   /**
    * One method for each query. It puts the query to all shards at once, and resolves with their answers, by position.
    * Each answer is linearizable within its shard, but the answers are not from one moment. It rejects if any shard does.

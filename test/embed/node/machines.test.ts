@@ -86,7 +86,8 @@ test('nodes that start together with only named machines create them once, and r
   assert.deepEqual(await names(), ['seats']);
   assert.ok(labels.has('seats/0') && labels.has('seats/1'), 'log lines carry the label of their shard');
   await assert.rejects(tick(0), { code: 'BAD_OPTION', message: /has no `machine`/ });
-  assert.throws(() => Reflect.get(nodes[0]!.machines.seats, 'commands'), /use `\.shard\(key\)\.commands`/);
+  const keyless = nodes[0]!.machines.seats.commands.step!(undefined, LONG);
+  await assert.rejects(keyless, /use `\.shard\(key\)\.commands`/);
 });
 
 test('one restarted node can add `machine` and a further named machine while the others serve', async () => {

@@ -165,8 +165,8 @@ test('the default quotas divide what the given quotas leave, and fit into the pr
 
 /** Never called: the compiler checks these calls. */
 void (async (): Promise<number[]> => {
-  // @ts-expect-error A machine with shards has no commands of its own.
-  node.machines.greedy.commands;
+  // @ts-expect-error A machine with shards has no logs of its own.
+  node.machines.greedy.logs;
   // @ts-expect-error The machine has no such command.
   node.machines.tally.commands.hang;
   // @ts-expect-error The node has no such machine.
