@@ -350,6 +350,7 @@ const SPECIAL: Readonly<Record<string, Special>> = {
   'apps/logs/client/message.ts signal': { isEndless: true },
   'apps/logs/client/named-log.ts append': { given: { orders: emptyLog } },
   'apps/logs/client/named-log.ts groups': { before: (run) => run.get('group') },
+  'apps/logs/client/named-log.ts readers': { before: (run) => run.get('group') },
   'apps/logs/client/named-logs.ts list': WITH_ORDERS,
   'apps/logs/client/named-logs.ts follow': WITH_ORDERS,
   'apps/logs/format/dead-letter.ts parseDeadLetter': { before: groupWithDeadLetter },

@@ -125,6 +125,7 @@ export class Reader {
    *
    * The headers announce the end offset before any record is sent, so the client must be able to tell a body that broke
    * off. Only a `Content-Length` shows that through every proxy: lighttpd 1.4.69 completes a broken chunked body.
+   * It also completes a short body if it compresses it, which it does unless the response names an encoding.
    */
   async #catchUp(exchange: Exchange, request: ReadRequest): Promise<void> {
     const [stream, first] = await this.#first(exchange, request);
@@ -133,7 +134,7 @@ export class Reader {
     const pieces = (end: number) => this.#pieces(exchange, request.log, stream, first, end);
     const [span, length] = await measure(first.toTail, pieces(first.toTail.end));
     const [, headers] = headOf(exchange, request, stream, span);
-    exchange.begin(200, headers, length);
+    exchange.begin(200, { ...headers, 'content-encoding': 'identity' }, length);
     try {
       for await (const { bytes } of pieces(span.end)) if (!exchange.write(bytes)) await taken(exchange);
       exchange.end();

@@ -190,13 +190,20 @@ export class ArchiveAccessCheck {
       const connected = new Set([...learners, ...scribes.flatMap(({ workers }) => workers)].map(idOf));
       connected.delete(workerId);
       const confirmed = learners.filter((learner) => archiveStats(learner)?.isReachable === true).map(idOf);
-      const others = othersAmong(learners, connected, configuration().archiveWorkers ?? [], workerId);
+      const listed = configuration().archiveWorkers;
+      const others = othersAmong(learners, connected, listed ?? [], workerId);
       const marks = new Set<string>();
       // A failing store must not keep a worker out of the log, so its error is only noted.
       const error = await errorOf(this.#findMarks(setting, others, lists, marks));
       const isMarked = (worker: ArchiveWorker): boolean => marks.has(worker.incarnation);
       const survey = { own, others, isMarked, hasLeft: this.#timeAbsences(others, connected) };
-      const listingError = lists ? await errorOf(listArchiveWorkers(setting, workersToList(survey))) : null;
+      const list = async (): Promise<void> => {
+        // An operator may have turned tiering off and on meanwhile, in order to forget a worker. Do not list it again.
+        if (JSON.stringify(configuration().archiveWorkers) !== JSON.stringify(listed))
+          throw new Error("the list of the archive's workers has changed meanwhile");
+        await listArchiveWorkers(setting, workersToList(survey));
+      };
+      const listingError = lists ? await errorOf(list()) : null;
       const unmarked = others.filter((worker) => !isMarked(worker)).map(idOf);
       const apart = unmarked.filter((id) => confirmed.includes(id));
       const absent = unmarked.filter((id) => !connected.has(id));
