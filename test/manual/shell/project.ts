@@ -42,7 +42,7 @@ const BILLING = `${IMPORTS}
     name: 'billing',
     state: () => ({}),
     commands: (command) => ({ charge: command(Claim, () => { throw new Error('no card'); }) }),
-    queries: (query) => ({ tenants: query(() => 0) }),
+    queries: (query) => ({ owed: query(z.string(), () => 0) }),
   });`;
 
 /** The tutorial's server without HTTP. ARCHIVE and SHARDS in its environment turn those features on. */

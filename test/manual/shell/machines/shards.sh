@@ -4,7 +4,7 @@ start_s3
 export PEERS=a:7101
 SHARDS=yes ARCHIVE=s3://backups/orders serve a
 block guides/shards 'until'
-eventually block guides/shards 'call tenants'
+eventually block guides/shards 'call owed'
 eventually block operating/shards 'status --shard'
 prints '20(\.0)? GiB' block operating/shards 'machines quota'
 block operating/shards 'rollback'

@@ -9,6 +9,7 @@ watch_for '"index": *1000' block reference/cli 'log append' '/log follow/!d'
 for name in events orders order-17; do seq 1000 | ask log append $name; done
 prints events block operating/full-disk 'log list'
 block operating/full-disk 'log trim'
+block reference/alarms 'log trim'
 prints '^1000$' block guides/named-logs 'log read'
 watch_for '^1000$' block reference/errors 'log follow'
 
