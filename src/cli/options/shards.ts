@@ -68,6 +68,11 @@ export async function inShard(contacts: ClusterContacts, name: string | undefine
   return { access: { ...access, shard }, scribes, workers: [] };
 }
 
+/** Returns the labels of the shards of the machine `name`, by position. `contacts` is the result of `contactsIn`. */
+export async function labelsIn({ access = ANYBODY, ...addresses }: ClusterContacts, name: string): Promise<string[]> {
+  return (await findShards({ ...access, ...addresses }, name)).map(({ label }) => label);
+}
+
 /** Prints a command's result for one shard. With `--shard`, each line and each JSON object names the shard. */
 export interface ShardOutput {
   readonly label: string | null;

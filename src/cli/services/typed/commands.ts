@@ -12,8 +12,9 @@ import { isScriptoriumError } from '../../../base/errors.ts';
 import { nearest } from '../../../base/options.ts';
 import { shardOf } from '../../../base/shard-of.ts';
 import { defineCommand, EXIT } from '../../command.ts';
+import { contactsIn } from '../../options/cluster-contacts.ts';
 import { badOption, choice, type Settings, text, toggle } from '../../options/options.ts';
-import { keyedShard, readShards, shardContacts } from '../../options/shards.ts';
+import { keyedShard, labelsIn, shardContacts } from '../../options/shards.ts';
 import { note, print, printAll, printable } from '../../output.ts';
 import { connectTo, DEADLINE_MILLIS } from '../logs/reach-logs.ts';
 import { valueToJson } from './json.ts';
@@ -79,7 +80,7 @@ async function shardFor(settings: Settings<typeof options>, input: unknown): Pro
     if (settings.key === undefined) return name;
     throw badOption('--key picks one shard of a machine, so give --shard the name of that machine, like seats');
   }
-  const labels = (await readShards(settings, settings.workers)).map(({ label }) => label as string);
+  const labels = await labelsIn((await contactsIn(settings)).contacts, name);
   if (labels.length === 1) return name;
   const key = settings.key ?? keyOfCall(await describeAny(settings, labels), handler, input);
   if (key !== null) return labels[shardOf(key, labels.length)];
