@@ -70,8 +70,12 @@ describe('the snapshot scheduler', () => {
     const core = { role: 'leader', missingEntry: null, commit: 0, tail: { index: 0 } };
     const driver = { core, committedBytes: 0, tally: { replayBytes: 0 }, throttle: { limit } };
     const around = { peers: { scribes: async () => [] }, members: {}, alarms: new Alarms(silentLogger) };
+    const options = { poison: { skippedIn: () => undefined } };
     const snapshots = { status: { failures: 0, logBytes: BOUND }, takeSmall: async () => null, order };
-    const scheduler = new SnapshotScheduler({ driver, host: { copy: null }, ...around } as never, snapshots as never);
+    const scheduler = new SnapshotScheduler(
+      { driver, host: { copy: null, applyMillis: 0 }, options, ...around } as never,
+      snapshots as never,
+    );
     context.after(() => scheduler.stop());
     const commit = async (kind: 'outOfLineValues' | 'commands', bytes: number): Promise<void> => {
       driver.committedBytes += bytes;

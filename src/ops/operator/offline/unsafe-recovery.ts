@@ -235,11 +235,13 @@ async function survey({ logs, best, history }: Remains): Promise<{ found: Survey
   const canStart = (uuid: StorageUuid): boolean =>
     survivors.some(({ identity, directory }) => identity.storageUuid === uuid && !wasCut(directory));
   const isQuorum = isVoteQuorum(quorums, canStart) && isCommitQuorum(quorums, canStart);
+  // A log with a later tail would win an election, although it lacks committed entries. Such a cluster halts.
+  const wouldWin = logs.every(({ tail }) => compareIds(tail, best.tail) <= 0);
   const snapshot = start && { directory: start.directory, snapshot: start.snapshot };
   const committed = Math.max(history.committed, chosen.commit.index);
   return {
     found: { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, configuration },
-    isIntact: isQuorum && missing.length === 0 && !isBeyondChosen && (await isWhole(best)),
+    isIntact: isQuorum && wouldWin && missing.length === 0 && !isBeyondChosen && (await isWhole(best)),
   };
 }
 
