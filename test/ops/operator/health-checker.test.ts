@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { OLD_HOLD } from '../../../src/apps/logs/server/old-holds.ts';
 import { type LogsStatus, updateLogsAlarms } from '../../../src/apps/logs/server/status.ts';
 import { FAILED_REQUEST } from '../../../src/apps/streams/http/calls.ts';
 import { ENDING_HTTP_CERTIFICATE } from '../../../src/apps/streams/http/port.ts';
@@ -22,6 +23,7 @@ import {
   type ArchiveStatus,
   FAILING_ARCHIVE,
   LOST_HISTORY,
+  UNLISTED_ARCHIVE,
   UNREACHABLE_ARCHIVE,
   updateArchiveAlarms,
 } from '../../../src/ops/archive/service/status.ts';
@@ -232,7 +234,9 @@ const REPORTED = [
   FAILED_REQUEST,
   FAILING_ARCHIVE,
   LOST_HISTORY,
+  OLD_HOLD,
   OTHER_HISTORY,
+  UNLISTED_ARCHIVE,
   UNREACHABLE_ARCHIVE,
 ];
 const OF_SERVICES = [...REPORTED, ...SOUND_SERVICES.kinds];

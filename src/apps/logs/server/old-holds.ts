@@ -11,7 +11,7 @@ const OLD_MILLIS = 60_000;
 /** Limits the memory that one sweep of the flusher takes for held logs. */
 export const MAX_HELD_LOGS = 10_000;
 
-const OLD_HOLD: AlarmKind = {
+export const OLD_HOLD: AlarmKind = {
   code: 'old-hold',
   severity: 'warning',
   scope: 'cluster',
