@@ -413,15 +413,12 @@ test('S40: scribes on old copies of their disks', async (context) => {
       's2 to know that all is committed',
       () => rig.scribes[2]!.status().commitIndex >= lastIndex || undefined,
     );
-    const lostTerm = site.worker.status().term;
     await rig.stopAll();
     for (const number of [0, 1]) {
       goBack(number);
       await site.startScribe(number);
     }
-    // On a busy host, the lost history has had an election. The new history must not use that term a second time.
-    do await (await site.startWorker()).ready(LONG);
-    while (site.worker.status().term <= lostTerm);
+    await (await site.startWorker()).ready(LONG);
     await site.startScribe(2);
     const missing = await until('the leader to be told', () => site.worker.status().missing ?? undefined);
     assert.equal(missing.knownBy, 's2');
