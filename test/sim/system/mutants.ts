@@ -415,9 +415,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'unsharedFolder',
     caughtBy: 'record-lost',
     seed: 1,
-    patches: [
-      { file: 'ops/archive/service/access-check.js', find: 'configuration().archiveWorkers ?? []', replace: '[]' },
-    ],
+    patches: [{ file: 'ops/archive/service/access-check.js', find: 'listed ?? []', replace: '[]' }],
   },
   {
     name: "data blobs leave the scribes for a folder that no other host than the lone worker's has seen",

@@ -65,6 +65,8 @@ export class Shadow {
   #sectionsBytes = 0;
   /** True once `rehearse` was called. The state then no longer corresponds to any index of the log. */
   #hasRehearsed = false;
+  /** True once a skipped entry was among the followed batches. The commands after it are not rehearsed. */
+  #hasMetSkip = false;
 
   private constructor(host: MachineHost, options: ShadowOptions) {
     this.host = host;
@@ -116,7 +118,9 @@ export class Shadow {
       const runnable = machineBatch(batch, false, skipped);
       this.#waiting.push(runnable);
       this.#waitingBytes += batch.bytes.length;
-      if (runnable.section !== null && skipped === undefined) this.#remember(runnable.section);
+      // A client may have sent a skipped command again. Its session makes that copy harmless, but a rehearsal has none.
+      this.#hasMetSkip ||= skipped !== undefined;
+      if (runnable.section !== null && !this.#hasMetSkip) this.#remember(runnable.section);
       this.#base = baseAfter(batch, this.#base);
     }
     signal?.throwIfAborted();
