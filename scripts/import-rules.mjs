@@ -19,7 +19,7 @@ const LAYERS = {
   net: ['tls', 'links', 'status', 'rpc'],
   node: ['machine', 'client', 'scribe', 'worker'],
   ops: ['web', 'archive', 'operator', 'admin', 'bootstrap'],
-  apps: ['resp', 'kv', 'redis', 'logs', 'streams', 'typed', 'testing'],
+  apps: ['resp', 'kv', 'redis', 'placement', 'logs', 'streams', 'typed', 'testing'],
   embed: ['channel', 'handlers', 'machines'],
   tools: ['load', 'cluster', 'machine', 'fleet', 'bench', 'tune', 'drive', 'stress'],
   cli: ['options', 'services', 'commands'],

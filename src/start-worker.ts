@@ -27,7 +27,7 @@ const MODULES = {
   telemetry: lazily(() => import('./apps/typed/telemetry/service.ts')),
   logs: lazily(() => import('./apps/logs/server/server.ts')),
   archiver: lazily(() => import('./ops/archive/service/archiver.ts')),
-  placement: lazily(() => import('./apps/typed/server/placement.ts')),
+  placement: lazily(() => import('./apps/placement/service.ts')),
   worker: lazily(() => import('./node/worker/node.ts')),
 };
 
@@ -114,7 +114,12 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
     ...(receiving && { position: receiving.position, shards: receiving.shards }),
     ...(memoryBytes !== undefined && { memoryBytes }),
   };
-  const placement = { load: async () => (await MODULES.placement()).placementServiceWith(place) };
+  const placement: LazyService = {
+    async load() {
+      const { placementService } = await MODULES.placement();
+      return (worker) => placementService(worker, place);
+    },
+  };
   const services = {
     logs,
     placement,

@@ -18,6 +18,7 @@ import { DiskBound } from '../../src/apps/logs/server/disk-bound.ts';
 import type { LogHost } from '../../src/apps/logs/server/host.ts';
 import { namedLogsOf } from '../../src/apps/logs/state/machine.ts';
 import { LogTable } from '../../src/apps/logs/state/table.ts';
+import { PLACE, UNPLACED } from '../../src/apps/placement/format.ts';
 import { TYPED_COMMAND } from '../../src/apps/typed/format/calls.ts';
 import { FAILED_PAGE } from '../../src/apps/typed/timers/format.ts';
 import { TimerTable } from '../../src/apps/typed/timers/table.ts';
@@ -41,6 +42,7 @@ import { Running } from './typed/runtime/running.ts';
 
 const HOUR = 3_600_000;
 const NOW = 1_000_000 * HOUR;
+const SMALL_MEMORY_BYTES = 16 * 1024 * 1024;
 const BYTES = Buffer.from('1');
 
 /** The names and limits in the table. The limit is NaN if the table gives no number. */
@@ -96,6 +98,13 @@ class Table {
 
   apply(operation: Operation): number {
     return this.table.apply(operation, new Entry(++this.#index, 1, this.nowMillis)).status;
+  }
+
+  fitInto(memoryBytes: number): void {
+    namedLogsOf(this.table).apply(
+      PLACE.encode({ ...UNPLACED, memoryBytes }),
+      new Entry(++this.#index, 1, this.nowMillis),
+    );
   }
 
   setCursor(log: string, name: string, position = 1): number {
@@ -183,9 +192,9 @@ const CASES: Readonly<Record<string, Case>> = {
     used: 46_000,
     fill(used) {
       const sessions = new Sessions();
-      sessions.nowMillis = NOW - HOUR;
+      sessions.advance(NOW - HOUR);
       times(70_000, (number) => sessions.open(1 + number, 0));
-      sessions.nowMillis = NOW;
+      sessions.advance(NOW);
       sessions.begin({ session: 70_000, key: 0, sequence: 1, firstOpen: 1, count: 1 });
       times(used - 1, (number) => sessions.open(100_000 + number, 0));
       return sessions.measureBounds(NOW);
@@ -345,6 +354,20 @@ const CASES: Readonly<Record<string, Case>> = {
       return logs.bounds;
     },
   },
+  'all-producers': {
+    used: 3000,
+    fill(used) {
+      const logs = new Table();
+      logs.fitInto(SMALL_MEMORY_BYTES);
+      times(500, (number) => logs.produce('chat', `idle-${number}`));
+      logs.nowMillis += 2 * HOUR;
+      times(500, (number) => logs.produce('deleted', `tab-${number}`));
+      logs.apply({ kind: STREAM_OPERATION.delete, log: 'deleted' });
+      times(used, (number) => logs.produce(`chat-${number % 7}`, `tab-${number}`));
+      assert.deepEqual(named('all-producers', logs.restarted().bounds), named('all-producers', logs.bounds));
+      return logs.bounds;
+    },
+  },
   'store-keys': {
     used: 5,
     isTooLarge: true,
@@ -398,6 +421,40 @@ test('the limit of recorded calls is lower if their inputs are large', () => {
   assert.deepEqual(use(), [12, 17]);
   times(8, () => running.call('note', { text: 'x'.repeat(1_000_000) }));
   assert.deepEqual(use(), [17, 17]);
+});
+
+test('the calls that a rollback would replay take a quarter of a small memory', () => {
+  const running = new Running(till(2), new Running(till(1)));
+  running.apply(PLACE.encode({ ...UNPLACED, memoryBytes: SMALL_MEMORY_BYTES }));
+  times(12, () => running.call('note', { text: 'x'.repeat(1_000_000) }));
+  const { used, limit } = named('recorded-calls', boundsOf(new Running(till(2), running).machine));
+  assert.deepEqual([used, limit], [5, 5]);
+});
+
+test('in a small memory, the producers that have been idle longest give way, and active ones never do', () => {
+  let logs = new Table();
+  const placement = () => namedLogsOf(logs.table).report!().placement;
+  assert.equal(placement(), null, 'without producers, the memory does not matter');
+  logs.produce('yesterday', 'till');
+  assert.notEqual(placement(), null);
+  logs.fitInto(SMALL_MEMORY_BYTES);
+  logs.nowMillis += 25 * HOUR;
+  logs.produce('today', 'till');
+  logs.nowMillis += 2 * HOUR;
+  const { limit } = named('all-producers', logs.bounds);
+  times(limit - 2, (number) => assert.equal(logs.produce(`chat-${number % 7}`, `tab-${number}`), STATUS.done));
+  logs = logs.restarted();
+  const isKnown = (log: string): boolean => logs.produce(log, 'till', 0) === STREAM_STATUS.duplicate;
+  assert.equal(logs.produce('new', 'first'), STATUS.done);
+  assert.deepEqual([logs.produce('yesterday', 'till', 1), isKnown('today')], [STREAM_STATUS.gap, true]);
+  assert.equal(logs.produce('new', 'second'), STATUS.done);
+  assert.equal(logs.produce('new', 'third'), STREAM_STATUS.tooManyProducers);
+  assert.deepEqual(
+    [logs.produce('chat-0', 'tab-0'), logs.produce('chat-0', 'tab-0', 1)],
+    [STREAM_STATUS.duplicate, STATUS.done],
+  );
+  logs.nowMillis += 2 * HOUR;
+  assert.equal(logs.restarted().produce('new', 'third'), STATUS.done);
 });
 
 test('the largest container is found after a restore, while it grows, and not after it is dropped', () => {

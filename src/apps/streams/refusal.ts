@@ -57,7 +57,7 @@ const BY_STATUS: Readonly<Record<number, readonly [status: number, reason: strin
   [STREAM_STATUS.staleEpoch]: [403, 'the producer has begun a later epoch'],
   [STREAM_STATUS.epochNotBegun]: [400, 'a new epoch must begin with producer-seq 0'],
   [STREAM_STATUS.gap]: [409, 'an earlier append of this producer is missing; send that first'],
-  [STREAM_STATUS.tooManyProducers]: [429, 'the stream had too many producers within an hour; reuse a producer id'],
+  [STREAM_STATUS.tooManyProducers]: [429, 'too many producers have written within an hour; reuse a producer id'],
 };
 
 /** Returns the response for an operation that the state machine has refused. */

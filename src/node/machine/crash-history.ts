@@ -13,7 +13,7 @@ const MAX_CRASHES_WITHOUT_PROGRESS = 3;
 const MAX_FATAL_QUERIES = 1024;
 
 export class CrashHistory {
-  /** Remembers the crashes of the whole process. Null if the process has no directory. */
+  /** Remembers the crashes of the whole process. Null if there is no place for such a file. */
   replayFile: ReplayFile | null = null;
   /** Hashes of the queries that have crashed a thread, the oldest first. */
   readonly #fatalQueries = new Set<string>();

@@ -92,17 +92,13 @@ export class Runner {
 
   /**
    * @param isCopy - True for a temporary second copy of the state, which serves no clients.
-   * @param memoryBytes - The memory quota of the state, if it has one.
+   * @param memoryBytes - The memory that the state lives in. Omit it for no limit.
    */
   constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation, isCopy = false, memoryBytes?: number) {
     this.#sessions = new Sessions(memoryBytes);
     this.#isCopy = isCopy;
     this.#machine = machine;
     this.#crashLocation = crashLocation;
-  }
-
-  get sessionBytes(): number {
-    return this.#sessions.tableBytes;
   }
 
   get sessions(): number {
@@ -116,6 +112,7 @@ export class Runner {
     let stateHashes: StateHash[] | null = null;
     for (const batch of batches) {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
+      this.#sessions.advance(batch.timestampMillis);
       if (batch.sectionBytes === null) {
         sectionBytes.push(null);
         if (batch.nodeMajor !== undefined) this.#recordNodeVersion(batch.nodeMajor);
@@ -128,7 +125,6 @@ export class Runner {
         this.#summed = before;
         this.#results.allow(MAX_BATCH_RESULTS_BYTES);
         this.#thrown.advance(batch.timestampMillis);
-        this.#sessions.nowMillis = batch.timestampMillis;
         this.#applySection(run, batch, bytes.subarray(offset, offset + batch.sectionBytes));
         this.#sumUpTo(this.#results.byteLength);
         if (!batch.wantsResults) this.#results.cut(before);

@@ -1,10 +1,16 @@
 /**
- * The session table, which makes commands take effect exactly once. All workers have the same sessions and answers, because only
- * log entries change them. Only how many results a worker keeps depends on its memory.
+ * The session table, which makes commands take effect exactly once. All workers have the same sessions and answers,
+ * because only log entries change them.
  *
  * A client opens a session and numbers its calls. A call consists of one or more commands, each in its own log entry.
  * For each call that has taken effect, the table remembers an *answer*: the call's place in the log, and the *results*
  * of its commands. If the client sends a call again, it gets that answer, and the call is not applied again (C01).
+ *
+ * Clients seldom close their sessions, so the table fills up with sessions that nobody uses. It cannot forget them sooner
+ * in a small memory, because every worker and every reader of the log must forget the same sessions. But what it remembers
+ * can take less room. Two things therefore depend on the memory, and neither changes which calls are applied:
+ * - Beyond a share of the memory, the oldest results are dropped.
+ * - Beyond another share, the least recently used sessions are *packed* into a few bytes each, without their results.
  */
 
 import type { Bound } from '../../base/alarms/bounds.ts';
@@ -43,8 +49,10 @@ const MAX_SPAN = 256 * 1024;
  * sessions still detect repeated calls.
  */
 export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
-/** In a shard with a quota, the kept results take at most this share of it. */
+/** The share of the memory for the kept results. The sessions that are not packed have a share of the same size. */
 const MEMORY_SHARE = 1 / 8;
+/** Only a session that has been idle for this long is packed. Otherwise each call might have to unpack its session. */
+const PACK_AFTER_MILLIS = 1000;
 /** An answer leaves out any result that is larger than this. The command is still not applied twice. */
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
 /** Consecutive equal results of up to this size share one copy. */
@@ -78,6 +86,9 @@ interface Session {
   usedMillis: number;
 }
 
+/** A session as `pack` has encoded it. A string has the least overhead of all that can hold bytes. */
+type PackedSession = string;
+
 /** The session table as it was at one moment. */
 interface FrozenSessions {
   /** Yields what `Sessions.snapshot` would have yielded at that moment. Throws if it notices a later change. */
@@ -100,31 +111,37 @@ const NO_ANSWER: KeptAnswer = { firstIndex: 0, count: 0, results: null };
 const NO_BYTES = new Uint8Array(0);
 
 export class Sessions {
-  /** The sessions by id, least recently used first. */
+  /** The packed sessions by id, least recently used first. All of them were used before those in `#sessions`. */
+  readonly #packed = new Map<number, PackedSession>();
+  /** The other sessions by id, least recently used first. */
   readonly #sessions = new Map<number, Session>();
   #lastUsed: Session | null = null;
   /** While the table is frozen: for each session that has changed since, a copy from before the change. */
   #preserved: Map<Session, Session> | null = null;
   #tableBytes = 0;
+  /** The part of `#tableBytes` that stands for packed sessions. */
+  #packedTableBytes = 0;
+  readonly #maxUnpackedBytes: number;
   #resultsBytes = 0;
   readonly #maxResultsBytes: number;
   #lastKept: Uint8Array = NO_BYTES;
   readonly #active = new RecentCount(ACTIVE_MILLIS);
-  /** The timestamp of the entries that are being applied. Only `measureBounds` depends on it. */
-  nowMillis = 0;
+  #nowMillis = 0;
 
   /** @param memoryBytes - The memory that the table lives in. */
   constructor(memoryBytes = Number.POSITIVE_INFINITY) {
+    this.#maxUnpackedBytes = memoryBytes * MEMORY_SHARE;
     this.#maxResultsBytes = Math.min(MAX_RESULTS_BYTES, memoryBytes * MEMORY_SHARE);
   }
 
-  /** The estimated memory of the table without its results, in bytes. */
-  get tableBytes(): number {
-    return this.#tableBytes + SESSION_BYTES * this.#sessions.size;
+  get size(): number {
+    return this.#packed.size + this.#sessions.size;
   }
 
-  get size(): number {
-    return this.#sessions.size;
+  /** Call this before each batch of the log, with its timestamp. No verdict depends on the time. */
+  advance(nowMillis: number): void {
+    this.#nowMillis = nowMillis;
+    this.#packIdle(nowMillis - PACK_AFTER_MILLIS);
   }
 
   measureBounds(nowMillis: number): readonly Bound[] {
@@ -141,24 +158,24 @@ export class Sessions {
   }
 
   open(index: number, key: number): void {
-    this.#sessions.set(index, { id: index, key, firstOpen: 1, answers: [], base: 1, usedMillis: this.nowMillis });
-    this.#active.add(this.nowMillis);
+    this.#sessions.set(index, { id: index, key, firstOpen: 1, answers: [], base: 1, usedMillis: this.#nowMillis });
+    this.#active.add(this.#nowMillis);
     this.#lastUsed = null;
     this.#shrink();
   }
 
   /** Decides what to do with the call in `header`. If the verdict is `apply`, call `applied` after applying it. */
   begin({ session: number, key, sequence, firstOpen, count }: SessionHeader): Verdict {
-    const session = this.#sessions.get(number);
+    const session = this.#sessions.get(number) ?? this.#unpack(number, key);
     if (session === undefined || session.key !== key) return 'expired';
     if (session !== this.#lastUsed) {
       this.#lastUsed = session;
       this.#sessions.delete(number);
       this.#sessions.set(number, session);
     }
-    if (session.usedMillis !== this.nowMillis) {
-      this.#active.move(session.usedMillis, this.nowMillis);
-      session.usedMillis = this.nowMillis;
+    if (session.usedMillis !== this.#nowMillis) {
+      this.#active.move(session.usedMillis, this.#nowMillis);
+      session.usedMillis = this.#nowMillis;
     }
     if (sequence < session.firstOpen) return NO_ANSWER;
     const answer = session.answers[sequence - session.base];
@@ -183,14 +200,15 @@ export class Sessions {
 
   /** Yields the table in pieces: the number of sessions, then each session, followed by its answers. */
   *snapshot(): Generator<Uint8Array, void> {
-    yield encodeSize(this.#sessions.size);
+    yield encodeSize(this.size);
+    for (const packed of this.#packed.values()) yield* encodeSession(unpack(packed));
     for (const session of this.#sessions.values()) yield* encodeSession(session);
   }
 
   /** Keeps the table readable as it is now, while calls go on. A session is copied just before its next change. */
   freeze(): FrozenSessions {
     const preserved = new Map<Session, Session>();
-    const sessions = [...this.#sessions.values()];
+    const sessions = [...this.#packed.values(), ...this.#sessions.values()];
     const bytes = this.#tableBytes + this.#resultsBytes;
     this.#preserved = preserved;
     const release = (): void => {
@@ -202,8 +220,8 @@ export class Sessions {
       yield encodeSize(sessions.length);
       for (const session of sessions) {
         // Calls may change the session between two of its pieces, so an unchanged session is copied too.
-        const frozen = preserved.get(session) ?? copyOf(session);
-        encodedBytes += memoryOf(frozen);
+        const frozen = typeof session === 'string' ? unpack(session) : (preserved.get(session) ?? copyOf(session));
+        encodedBytes += tableBytesOf(frozen) + resultsBytesOf(frozen);
         yield* encodeSession(frozen);
       }
       release();
@@ -216,12 +234,14 @@ export class Sessions {
   restore(pieces: PieceReader): void {
     const next = (): ByteReader => new ByteReader(pieces.next() ?? NO_BYTES);
     const count = next().u32();
-    while (this.#sessions.size < count) {
+    while (this.size < count) {
+      this.#packIdle(0);
       const head = next();
       const number = head.u64();
       const fields = { key: head.u32(), firstOpen: head.u64() };
       const session: Session = { id: number, ...fields, answers: [], base: head.u64(), usedMillis: 0 };
-      if (count > MAX_SESSIONS || this.#sessions.has(number) || session.base > session.firstOpen) throw damaged();
+      const isRepeated = this.#sessions.has(number) || this.#packed.has(number);
+      if (count > MAX_SESSIONS || isRepeated || session.base > session.firstOpen) throw damaged();
       this.#sessions.set(number, session);
       for (let left = head.u32(); left > 0; left--) {
         const { position, answer } = decodeAnswer(next());
@@ -258,13 +278,42 @@ export class Sessions {
   }
 
   #shrink(): void {
-    while (this.#sessions.size > MAX_SESSIONS || (this.#tableBytes > MAX_TABLE_BYTES && this.#sessions.size > 0)) {
-      const [oldest, session] = this.#sessions.entries().next().value as [number, Session];
+    while (this.size > MAX_SESSIONS || (this.#tableBytes > MAX_TABLE_BYTES && this.size > 0)) {
+      const [packed] = this.#packed.values();
+      const session = packed === undefined ? this.#sessions.values().next().value! : this.#takePacked(unpack(packed));
       this.#forget(session, Number.POSITIVE_INFINITY);
-      this.#sessions.delete(oldest);
+      this.#sessions.delete(session.id);
       this.#active.remove(session.usedMillis);
       this.#lastUsed = null;
     }
+  }
+
+  /** While the unpacked sessions take too much memory, packs those that were last used at `idleMillis` or earlier. */
+  #packIdle(idleMillis: number): void {
+    while (SESSION_BYTES * this.#sessions.size + this.#tableBytes - this.#packedTableBytes > this.#maxUnpackedBytes) {
+      const session = this.#sessions.values().next().value!;
+      if (session.usedMillis > idleMillis) return;
+      this.#sessions.delete(session.id);
+      this.#packed.set(session.id, pack(session));
+      this.#packedTableBytes += tableBytesOf(session);
+      this.#resultsBytes -= resultsBytesOf(session);
+      this.#lastUsed = null;
+    }
+  }
+
+  /** Makes a packed session the most recently used one. Returns undefined if no packed session has this id and key. */
+  #unpack(id: number, key: number): Session | undefined {
+    const packed = this.#packed.get(id);
+    const session = packed === undefined ? undefined : unpack(packed);
+    if (session?.key !== key) return undefined;
+    this.#sessions.set(id, this.#takePacked(session));
+    return session;
+  }
+
+  #takePacked(session: Session): Session {
+    this.#packed.delete(session.id);
+    this.#packedTableBytes -= tableBytesOf(session);
+    return session;
   }
 
   /** Drops results until a quarter of their room is free, so that this scan is seldom needed. */
@@ -303,11 +352,35 @@ export class Sessions {
 
 const copyOf = (session: Session): Session => ({ ...session, answers: session.answers.slice() });
 
-/** Returns what the session counts towards the table's memory and the size of all kept results. */
-function memoryOf({ answers }: Session): number {
-  let bytes = SLOT_BYTES * answers.length;
-  for (const answer of answers) if (answer !== undefined) bytes += ANSWER_BYTES + (answer.results?.length ?? 0);
-  return bytes;
+const tableBytesOf = ({ answers }: Session): number =>
+  answers.reduce((bytes, answer) => bytes + SLOT_BYTES + (answer === undefined ? 0 : ANSWER_BYTES), 0);
+
+const resultsBytesOf = ({ answers }: Session): number =>
+  answers.reduce((bytes, answer) => bytes + (answer?.results?.length ?? 0), 0);
+
+/** Encodes a session without its results. This encoding never leaves the memory of this thread. */
+function pack({ id, key, firstOpen, base, usedMillis, answers }: Session): PackedSession {
+  const writer = new ByteWriter(64);
+  for (const number of [id, key, firstOpen, base, usedMillis]) writer.u64(number);
+  for (const [position, answer] of answers.entries()) {
+    if (answer === undefined) continue;
+    writer.u32(position);
+    writer.u64(answer.firstIndex);
+    writer.u32(answer.count);
+  }
+  return Buffer.from(writer.written()).toString('latin1');
+}
+
+function unpack(packed: PackedSession): Session {
+  const reader = new ByteReader(Buffer.from(packed, 'latin1'));
+  const ids = { id: reader.u64(), key: reader.u64(), firstOpen: reader.u64() };
+  const session: Session = { ...ids, answers: [], base: reader.u64(), usedMillis: reader.u64() };
+  while (!reader.isAtEnd) {
+    const position = reader.u32();
+    while (session.answers.length < position) session.answers.push(undefined);
+    session.answers.push({ firstIndex: reader.u64(), count: reader.u32(), results: null });
+  }
+  return session;
 }
 
 function encodeSize(sessions: number): Uint8Array {

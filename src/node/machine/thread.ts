@@ -322,14 +322,13 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   meter = new MemoryMeter(gauge);
   if (!task.isCopy) meter.quotaBytes = task.memoryBytes ?? null;
   meter.measureDeferredBytes = () => runner?.deferredHeapBytes() ?? 0;
-  meter.measureSessionBytes = () => runner?.sessionBytes ?? 0;
   meter.runs(task.program);
   const machine = await create(task).catch(rethrowExplained);
   if (typeof machine === 'string') return outcomeOf(machine);
   crashLocation = new CrashLocation(task.crashLocation);
   if (task.notes !== undefined) crashLocation.notes = new EntryNotes(task.notes);
   if (task.isCopy) meter.kind = 'copy';
-  runner = new Runner(machine, crashLocation, task.isCopy, task.memoryBytes ?? undefined);
+  runner = new Runner(machine, crashLocation, task.isCopy, Math.min(task.memoryBytes ?? Infinity, meter.heapBytes));
   running = machine;
   noteHowSnapshotsAreTaken();
   return outcomeOf(machine);

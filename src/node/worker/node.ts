@@ -65,7 +65,7 @@ import type { Proposed } from '../client/results.ts';
 import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
-import { ReplayFile } from '../machine/replay-file.ts';
+import { ReplayFile, replayPathOf } from '../machine/replay-file.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
 import type { WorkerCodes } from './code/outlook.ts';
 import { isEngine } from './engine.ts';
@@ -286,7 +286,7 @@ export class WorkerNode implements LogService {
       node.#recallCrashes();
       await retry(() => node.#startIncarnation());
       node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
-      node.#readiness.start(() => node.#crashes.replayFile?.replayed());
+      node.#readiness.start(() => node.#crashes.replayFile?.ready(systemClock.now()));
       node.metrics.start();
       return node;
     } catch (error) {
@@ -297,9 +297,11 @@ export class WorkerNode implements LogService {
 
   /** Stops this worker before an entry that has ended the process at its earlier starts (replay-file.ts). */
   #recallCrashes(): void {
-    const { directory, shard, machine } = this.#options;
-    if (directory === undefined || machine === null || isEngine(machine)) return;
-    this.#crashes.replayFile = new ReplayFile(directory, shard);
+    const { directory, clusterId, shard, machine } = this.#options;
+    if (machine === null || isEngine(machine)) return;
+    const path = replayPathOf({ directory, clusterId, address: this.address, shard });
+    if (path === null) return;
+    this.#crashes.replayFile = new ReplayFile(path);
     const index = this.#crashes.replayFile.fatalIndex;
     if (index === null) return;
     this.#poison.stopBefore(index, 'the whole process has ended twice while it applied this entry');

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { NamedLog } from '../../../src/apps/logs/client/named-log.ts';
+import { decodeCommand, encodeOperation, OPERATION } from '../../../src/apps/logs/format/operations.ts';
 import { STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
 import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
@@ -201,4 +202,11 @@ describe('a machine that is created again, as after a restore to before its crea
       await assert.rejects(later.logs.log(log).read({ after: earlier[log] }).next(), { code: 'LOG_DELETED' });
     await assert.rejects(later.logs.log('own').append(Buffer.alloc(1), { fence: earlier.fence }), { code: 'FENCED' });
   });
+});
+
+test('the operation `hold`, which needs no fence, moves only the cursors of deliveries', () => {
+  const hold = (name: string) =>
+    encodeOperation({ kind: OPERATION.hold, log: 'orders', cursor: { name, position: 1 } });
+  assert.equal(decodeCommand(hold('delivery:till')).length, 1);
+  assert.throws(() => decodeCommand(hold('mailer')));
 });

@@ -123,7 +123,7 @@ export class RandomOperations {
       };
     if (this.#hasMarks && random.chance(0.1))
       return random.pick<Operation>([
-        { kind: OPERATION.hold, log, cursor },
+        { kind: OPERATION.hold, log, cursor: { ...cursor, name: `delivery:${cursor.name}` } },
         {
           kind: OPERATION.setCursor,
           log,

@@ -15,9 +15,9 @@ import { EXPIRY, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.
 import { TIER_OPERATION } from '../../../src/apps/logs/format/tiers.ts';
 import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
+import { PLACE, PLACEMENT_COMMAND } from '../../../src/apps/placement/format.ts';
 import { DELIVER, encodeDelivery, SKIP_DELIVERY, START } from '../../../src/apps/typed/deliveries/format.ts';
 import { type Call, encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
-import { PLACE } from '../../../src/apps/typed/format/placement.ts';
 import { RUNTIME_VERSION } from '../../../src/apps/typed/runtime/bundle.ts';
 import { encodeValue } from '../../../src/apps/typed/values/index.ts';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
@@ -218,7 +218,7 @@ function deliveryCommand(index: number): Uint8Array {
 function typedCommand(random: Random, index: number): Uint8Array {
   if (DELIVERY_STEPS.includes(index)) return deliveryCommand(index);
   if (index === STEPS - 7) return PLACE.encode({ position: 1, shards: 2, memoryBytes: 2 ** 26 });
-  if (index === STEPS + 7) return Uint8Array.of(TYPED_COMMAND.evictKeys);
+  if (index === STEPS + 7) return Uint8Array.of(PLACEMENT_COMMAND.evictKeys);
   if (index % 10 === 0) return Uint8Array.of(TYPED_COMMAND.fire);
   if (index % 10 === 5) return logsCommand(random, 3);
   const call = (): Call => {

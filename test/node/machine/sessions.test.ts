@@ -1,13 +1,16 @@
 /** Tests the session table, which makes a repeated call take effect only once. Some tests use generated histories. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { getHeapStatistics } from 'node:v8';
 import { Session } from '../../../src/node/client/session.ts';
+import { collectInThread } from '../../../src/node/machine/memory/collect-garbage.ts';
 import {
   type KeptAnswer,
   MAX_KEPT_ANSWER_BYTES,
   MAX_RESULTS_BYTES,
   MAX_SESSIONS,
   Sessions,
+  type Verdict,
 } from '../../../src/node/machine/sessions.ts';
 import { decodeResults, encodeResults } from '../../../src/wire/results.ts';
 import { encodeBlocks, PieceReader } from '../../../src/wire/snapshot-format.ts';
@@ -15,8 +18,8 @@ import { fc } from '../../harness/property.ts';
 
 const bytesOf = (table: Sessions): Buffer => Buffer.concat([...encodeBlocks(table.snapshot())]);
 
-function copyOf(table: Sessions): Sessions {
-  const copy = new Sessions();
+function copyOf(table: Sessions, memoryBytes?: number): Sessions {
+  const copy = new Sessions(memoryBytes);
   const pieces = new PieceReader(encodeBlocks(table.snapshot()));
   copy.restore(pieces);
   pieces.end();
@@ -278,5 +281,81 @@ describe('the session table', () => {
     assert.throws(() => restore(size, session.subarray(1)));
     assert.throws(() => restore(Uint8Array.of(2, 0, 0, 0), session, session), /invalid session table/);
     assert.throws(() => restore(Uint8Array.of(255, 255, 255, 255), session), /invalid session table/);
+  });
+});
+
+describe('a session table in a small memory', () => {
+  const MEBIBYTE = 1024 * 1024;
+
+  test('C01: applies and refuses the same calls as a table in any other memory, also when frozen or restored', () => {
+    const step = fc.record({
+      session: fc.integer({ min: 1, max: 6 }),
+      key: fc.constantFrom(5, 5, 5, 6),
+      sequence: fc.integer({ min: 1, max: 12 }),
+      open: fc.nat(5),
+      pauseMillis: fc.constantFrom(0, 600, 2000),
+      isRestored: fc.boolean(),
+    });
+    const decisionOf = (verdict: Verdict) => (typeof verdict === 'string' ? verdict : { ...verdict, results: null });
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 80 }), fc.nat(30_000), (steps, memoryBytes) => {
+        const large = new Sessions();
+        let small = new Sessions(memoryBytes);
+        for (let session = 1; session <= 5; session++) for (const table of [large, small]) table.open(session, 5);
+        let nowMillis = 0;
+        for (const [at, { session, key, sequence, open, pauseMillis, isRestored }] of steps.entries()) {
+          if (isRestored) small = copyOf(small, memoryBytes);
+          const expected = bytesOf(small);
+          const frozen = small.freeze();
+          nowMillis += pauseMillis;
+          const header = { session, key, sequence, firstOpen: Math.max(1, sequence - open), count: 1 };
+          const decisions = [large, small].map((table) => {
+            table.advance(nowMillis);
+            const verdict = table.begin(header);
+            if (verdict === 'apply') table.applied(header, at, Buffer.from(`${at}`));
+            return decisionOf(verdict);
+          });
+          assert.deepEqual(decisions[1], decisions[0]);
+          assert.ok(Buffer.concat([...encodeBlocks(frozen.pieces())]).equals(expected));
+        }
+        assert.ok(bytesOf(copyOf(small, 0)).equals(bytesOf(copyOf(large, 0))), 'the sessions are in the same order');
+      }),
+    );
+  });
+
+  test('C03: takes a third of the smallest shard when it is full, and forgets the same sessions', () => {
+    const heapBytes = (): number => {
+      collectInThread();
+      return getHeapStatistics().used_heap_size;
+    };
+    const fill = (table: Sessions): Sessions => {
+      for (let session = 1; session <= MAX_SESSIONS + 1000; session++) {
+        table.advance(session);
+        table.open(session, 2 ** 32 - session);
+        for (let sequence = 1; sequence <= 5; sequence++) {
+          const header = { session, key: 2 ** 32 - session, sequence, firstOpen: 1, count: 1 };
+          table.applied(header, session, Buffer.from(`${session} ${sequence}`));
+        }
+      }
+      return table;
+    };
+    const before = heapBytes();
+    const small = fill(new Sessions(64 * MEBIBYTE));
+    const bytes = heapBytes() - before;
+    assert.ok(bytes < (64 * MEBIBYTE) / 3, `the table takes ${bytes} bytes`);
+    assert.ok(small.size < MAX_SESSIONS, 'the table has reached its limit in bytes');
+    assert.ok(bytesOf(copyOf(small, 0)).equals(bytesOf(copyOf(fill(new Sessions()), 0))));
+  });
+
+  test('keeps the results of a session that is in use', () => {
+    const table = new Sessions(64_000);
+    const header = { session: 1, key: 5, firstOpen: 1, count: 1 };
+    table.open(1, 5);
+    for (let sequence = 1; sequence <= 100; sequence++) table.applied({ ...header, sequence }, 9, Buffer.from('x'));
+    const hasResultAt = (nowMillis: number): boolean => {
+      table.advance(nowMillis);
+      return (table.begin({ ...header, sequence: 1 }) as KeptAnswer).results !== null;
+    };
+    assert.deepEqual([999, 1998, 2998].map(hasResultAt), [true, true, false]);
   });
 });

@@ -9,6 +9,7 @@ import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { FLEET_MUTANTS } from './fleet-mutants.ts';
 import { FROZEN_MUTANTS } from './frozen-scenario.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
+import { HOLD_MUTANTS } from './hold-scenarios.ts';
 import { NODE_MUTANTS } from './node-mutants.ts';
 import { QUEUE_MUTANTS } from './queue-scenario.ts';
 import { REPLAY_MUTANTS } from './replay-mutants.ts';
@@ -47,6 +48,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...ROLLBACK_MUTANTS,
   ...TYPED_DEPLOY_MUTANTS,
   ...START_MUTANTS,
+  ...HOLD_MUTANTS,
   ...FROZEN_MUTANTS,
   ...SMALL_STATE_MUTANTS,
   ...ROLLOUT_MUTANTS,

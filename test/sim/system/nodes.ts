@@ -25,7 +25,8 @@ export class Nodes extends Cluster {
   ): void {
     const process = new Process(this.world, node.name);
     const machine = { module: this.install(node, this.image) };
-    const tuning = { electionTimeoutMillis: 1000, snapshotLogBytes: SNAPSHOT_LOG_BYTES };
+    const { snapshotLogBytes = SNAPSHOT_LOG_BYTES } = this.workerOptions;
+    const tuning = { electionTimeoutMillis: 1000, snapshotLogBytes };
     const settings = { directory: this.#pathOf(node), secret: 'simulated', machine, ...tuning, ...given };
     node.process = process;
     this.world.note(`${node.name} starts`);

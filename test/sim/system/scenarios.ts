@@ -19,6 +19,7 @@ import { fleetAct, fleetLife } from './fleet-scenarios.ts';
 import { frozenSnapshots } from './frozen-scenario.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
+import { heldLogs, placedShard } from './hold-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import {
   bulkLogs,
@@ -574,6 +575,8 @@ export const SCENARIOS = {
   fatalEntry,
   costlyCommands,
   slowCopiers,
+  heldLogs,
+  placedShard,
   frozenSnapshots,
   busySmallState,
   rollouts,

@@ -1,8 +1,9 @@
 /** Scenarios about what a starting worker, or any other reader of the whole state, finds in the log. */
+import { MAX_ENTRY_BYTES } from '../../../src/core/limits.ts';
 import { FIRST, SECOND as SAME_START } from '../../apps/typed/bank-releases.ts';
 import { demand } from '../violation.ts';
 import { leaderOf, start } from './archive-scenarios.ts';
-import { addressOf } from './cluster.ts';
+import { addressOf, Cluster, type Worker } from './cluster.ts';
 import { Process } from './edges/process.ts';
 import { POISON } from './ledger.ts';
 import type { SystemMutant } from './mutants.ts';
@@ -73,16 +74,23 @@ export async function roughStarts(world: World): Promise<void> {
   demand((await version()) === 1, 'order-undone', () => 'by a rollout of the code that runs');
 }
 
-/** A lone node ends four times. A node that is ready before it learns of the entry begins to count again. */
-const MAX_CRASHES = 15;
+/** The manual promises that a node stops before the entry at its fifth start, or sooner. */
+const MAX_CRASHES = 4;
 
-/** A command ends the whole process of every node that applies it, and a supervisor starts each node again. */
+/**
+ * A command ends the whole process of every worker that applies it, and a supervisor starts each again. The workers are
+ * parts of nodes, or run apart from the scribes and have no directory.
+ */
 export async function fatalEntry(world: World): Promise<void> {
-  const cluster = new Nodes(world);
+  const nodes = new Nodes(world);
+  const cluster = world.random.chance(0.5) ? nodes : new Cluster(world, nodes.image, world.random.integer(1, 4));
+  const workerOf = (node: Worker) => (cluster === nodes ? nodes.serversOf(node)?.worker : node.node);
   cluster.image = { ...cluster.image, isFatal: true };
   const workload = new Workload(cluster);
-  workload.commandBytes = 4; // so that the size of the log makes no snapshot due
-  await cluster.complete();
+  workload.commandBytes = 4;
+  cluster.workerOptions = { snapshotLogBytes: 256 * 1024 * 1024 }; // so that the size of the log makes no snapshot due
+  if (cluster === nodes) await nodes.complete();
+  else await cluster.format().then(() => cluster.startAll());
   workload.write();
   await workload.demandWrites(world.random.integer(1, 40), PROGRESS);
   const crashes = new Map(cluster.workers.map((node) => [node, 0]));
@@ -98,16 +106,19 @@ export async function fatalEntry(world: World): Promise<void> {
     }
   };
   const client = await cluster.connect('poisoner');
-  void client.propose(commandOf(POISON, 4), { deadlineMillis: 500 }).catch(() => null);
+  // A large entry fills a scribe's answer, so a worker that replays the log meets it before the order to skip it.
+  const poison = commandOf(POISON, world.random.pick([4, MAX_ENTRY_BYTES]));
+  void client.propose(poison, { deadlineMillis: 500 }).catch(() => null);
   const { skipEntry } = cluster.operator.load('ops/operator/control/skip.js');
-  const reasons = () => cluster.workers.map((node) => cluster.serversOf(node)?.worker?.whyNotReady());
+  const reasons = () => cluster.workers.map((node) => workerOf(node)?.whyNotReady());
+  const scribes = cluster === nodes ? nodes.workers : cluster.scribes;
   const writes = workload.told.length + 20;
   const isCured = await world.until(90_000, async () => {
     supervise();
     const index = /skip --index (\d+)/.exec(`${reasons()}`)?.[1];
-    const clusterId = cluster.workers.map((node) => cluster.serversOf(node)?.worker?.status().clusterId).find(Boolean);
+    const clusterId = cluster.workers.map((node) => workerOf(node)?.status().clusterId).find(Boolean);
     if (index !== undefined && clusterId !== undefined)
-      await skipEntry({ clusterId, scribes: cluster.workers.map(addressOf), workers: [] }, Number(index)).catch(
+      await skipEntry({ clusterId, scribes: scribes.map(addressOf), workers: [] }, Number(index)).catch(
         (error: unknown) => world.note(`not skipped: ${error}`),
       );
     return workload.told.length >= writes && reasons().every((reason) => reason === null);
@@ -202,6 +213,16 @@ export const START_MUTANTS: readonly SystemMutant[] = [
     file: 'node/machine/replay-file.js',
     find: 'this.#wantsNotes = last !== null',
     replace: 'this.#wantsNotes = false',
+  }),
+  mutant('a worker without a directory counts no crashes', 'fatalEntry', 'crashes-for-ever', {
+    file: 'node/machine/replay-file.js',
+    find: 'return isPrivate ?',
+    replace: 'return false ?',
+  }),
+  mutant('no snapshot follows a skip', 'fatalEntry', 'crashes-for-ever', {
+    file: 'node/worker/snapshots/scheduler.js',
+    find: 'hasSkipped || ',
+    replace: '',
   }),
   mutant('only the size of the log makes a snapshot due', 'costlyCommands', 'replay-unbounded', {
     file: 'node/worker/snapshots/scheduler.js',

@@ -16,7 +16,8 @@
  *                   version 6 (see `SequenceMark`).
  *   dropUnread      no fields: belongs to the next operation, a `truncatePrefix` or `setRetention`, and comes between
  *                   its `mark` and its `basedOn`. Since version 7.
- *   hold            log name, cursor: like `setCursor`, but needs no fence, and keeps a cursor at 0. Since version 7.
+ *   hold            log name, cursor: like `setCursor`, but keeps a cursor at 0. It needs no fence, so it can move
+ *                   only the cursor of a delivery, whose name begins with `delivery:`. Since version 7.
  *
  * A cursor is a name and a `u64 position`. The interfaces `Fenced`, `Append` and `CursorMove` below explain `fence`,
  * `at` and `from`. An omitted number is written as 0, and an omitted cursor is written with an empty name.
@@ -189,6 +190,7 @@ export interface Answer {
 
 const ANSWER_BYTES = 10;
 const MARK_BYTES = 17;
+const DELIVERY_CURSOR = /^delivery:[!-~]{1,191}$/;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /**
@@ -327,7 +329,8 @@ function readOperation(reader: ByteReader, version: number): Operation {
 }
 
 function readUnmarked(kind: number, reader: ByteReader, version: number): Operation {
-  if (kind === OPERATION.hold && version >= 7) return { kind, log: reader.ascii(NAME), cursor: readCursor(reader) };
+  if (kind === OPERATION.hold && version >= 7)
+    return { kind, log: reader.ascii(NAME), cursor: readCursor(reader, DELIVERY_CURSOR) };
   if (kind !== OPERATION.dropUnread || version < 7) return readWithBase(kind, reader);
   const operation = readWithBase(reader.u8(), reader);
   if (operation.kind !== OPERATION.truncatePrefix && operation.kind !== TIER_OPERATION.setRetention)

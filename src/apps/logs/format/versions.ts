@@ -6,8 +6,8 @@
  * - Version 5 is the oldest that can be replayed. Version 4 of the typed runtime contains it.
  * - Version 6 has new rules for consumer groups (decision 0150), higher limits (decision 0144), and sequence marks
  *   (decision 0151). Version 5 of the typed runtime contains it.
- * - Version 7 lets readers hold their logs, and counts ids from the time of the first change (decision 0181). Version 6
- *   of the typed runtime contains it.
+ * - Version 7 lets readers hold their logs, counts ids from the time of the first change, and fits the producers of
+ *   streams into the memory (decision 0181). Version 6 of the typed runtime contains it.
  */
 
 export const LOGS_VERSION = 7;

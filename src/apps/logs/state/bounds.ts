@@ -60,6 +60,13 @@ export const PRODUCERS: BoundKind = {
   remedy: 'let each writer keep its producer id, and raise its epoch when it restarts',
 };
 
+export const ALL_PRODUCERS: BoundKind = {
+  name: 'all-producers',
+  counts: 'producers that have written to any stream within an hour',
+  whenFull: 'a new producer of any stream gets the HTTP status 429',
+  remedy: `${PRODUCERS.remedy}; or give the machine more memory`,
+};
+
 export const DATA_BLOBS: BoundKind = {
   name: 'data-blobs',
   counts: 'data blobs with records of named logs',

@@ -18,6 +18,7 @@
 import { type BuiltInStateMachine, outOfLineValueOf } from '../../../node/machine/built-in-contract.ts';
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { PLACE, PLACEMENT_COMMAND, type PlacementReport, UNPLACED } from '../../placement/format.ts';
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
 import { encodeFlushedPage, MAX_READ_TOKEN_BYTES, PAGE_BYTES } from '../format/flushed-page.ts';
 import { isGroupKind } from '../format/groups.ts';
@@ -60,6 +61,8 @@ export const factoryOfVersion = (version: number) => (): BuiltInStateMachine => 
 export function namedLogsOf(table: LogTable): BuiltInStateMachine {
   return {
     apply(command, context) {
+      if (command[0] === PLACEMENT_COMMAND.place && table.version >= 7)
+        return void table.streams.fitInto(PLACE.decode(command).memoryBytes);
       const { index } = context;
       const outOfLineValue = outOfLineValueOf(context);
       const operations = decodeCommand(command, outOfLineValue?.length, table.version);
@@ -72,13 +75,19 @@ export function namedLogsOf(table: LogTable): BuiltInStateMachine {
     read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
     packOpened: (dataBlob, context) => table.dataBlobOpened(dataBlob, context),
     clusterRestored: (mark, context) => table.clusterRestored(mark, context),
-    requiredServices: ['logs'],
-    report: () => ({ logs: table.reportOf(table.takeChanged()) }),
+    requiredServices: ['logs', 'placement'],
+    report: () => ({ logs: table.reportOf(table.takeChanged()), placement: placementReportOf(table) }),
     measureBounds: (nowMillis) => table.measureBounds(nowMillis),
     freeze: () => table.freeze(),
     snapshot: () => table.snapshot(),
     restore: (pieces) => table.restore(pieces),
   };
+}
+
+/** Only the number of producers depends on where the named logs run. */
+function placementReportOf({ version, streams }: LogTable): PlacementReport | null {
+  if (version < 7 || !streams.hasProducers) return null;
+  return { ...UNPLACED, memoryBytes: streams.memoryBytes, checksKeys: false, hasLingeringKeys: false };
 }
 
 function answer(table: LogTable, query: Uint8Array): Uint8Array {

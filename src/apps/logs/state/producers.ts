@@ -14,7 +14,7 @@ export const maxProducersIn = (version: number): number => (version >= 6 ? 100_0
  * When a stream has all its producers, a new producer may evict only a producer that has been idle for this long. Evicting
  * an active producer would be unsafe, because the stream would no longer recognize that producer's retries.
  */
-const MIN_IDLE_MILLIS = 3_600_000;
+export const MIN_IDLE_MILLIS = 3_600_000;
 
 /** The last append of a producer. */
 export interface Progress extends Producer {
@@ -28,7 +28,12 @@ export class Producers {
   /** The last append of each producer, by id. The producer that has been idle longest comes first. */
   readonly #progress = new Map<string, Progress>();
   readonly #active = new RecentCount(MIN_IDLE_MILLIS);
+  readonly #activeInAllStreams: RecentCount;
   #checksum = 0;
+
+  constructor(activeInAllStreams = new RecentCount(MIN_IDLE_MILLIS)) {
+    this.#activeInAllStreams = activeInAllStreams;
+  }
 
   /** The running checksum of all producers, against which a snapshot is checked. */
   get checksum(): number {
@@ -37,6 +42,15 @@ export class Producers {
 
   get size(): number {
     return this.#progress.size;
+  }
+
+  /** When the producer that has been idle longest has last appended; Infinity if there is none. */
+  get oldestMillis(): number {
+    return this.#progress.values().next().value?.timeMillis ?? Number.POSITIVE_INFINITY;
+  }
+
+  has(id: string): boolean {
+    return this.#progress.has(id);
   }
 
   /** The number of producers that a new producer could not evict at this time, to within a minute. */
@@ -64,11 +78,13 @@ export class Producers {
   accept({ id, epoch, sequence }: Producer, timeMillis: number, limit: number): boolean {
     const known = this.#progress.get(id);
     if (known === undefined) {
-      if (this.#progress.size >= limit) this.forgetOldest(Number.POSITIVE_INFINITY);
+      if (this.#progress.size >= limit) this.forgetBefore(Number.POSITIVE_INFINITY, 1);
       this.#active.add(timeMillis);
+      this.#activeInAllStreams.add(timeMillis);
     } else {
       this.#delete(known);
       this.#active.move(known.timeMillis, timeMillis);
+      this.#activeInAllStreams.move(known.timeMillis, timeMillis);
     }
     const progress = { id, epoch, sequence, timeMillis };
     this.#progress.set(id, progress);
@@ -76,12 +92,15 @@ export class Producers {
     return known === undefined || timeMillis - known.timeMillis >= MIN_IDLE_MILLIS;
   }
 
-  /** Forgets the producer that has been idle longest, if its last append was before `beforeMillis`. */
-  forgetOldest(beforeMillis: number): void {
-    const [oldest] = this.#progress.values();
-    if (oldest === undefined || oldest.timeMillis >= beforeMillis) return;
-    this.#delete(oldest);
-    this.#active.remove(oldest.timeMillis);
+  /** Forgets up to `limit` producers whose last append was before `beforeMillis`, the oldest first. */
+  forgetBefore(beforeMillis: number, limit = Number.POSITIVE_INFINITY): void {
+    let left = limit;
+    for (const oldest of this.#progress.values()) {
+      if (left-- === 0 || oldest.timeMillis >= beforeMillis) return;
+      this.#delete(oldest);
+      this.#active.remove(oldest.timeMillis);
+      this.#activeInAllStreams.remove(oldest.timeMillis);
+    }
   }
 
   #delete(progress: Progress): void {
@@ -90,8 +109,7 @@ export class Producers {
   }
 
   #admits(timeMillis: number, limit: number): boolean {
-    if (this.#progress.size < limit) return true;
-    return timeMillis - (this.#progress.values().next().value as Progress).timeMillis >= MIN_IDLE_MILLIS;
+    return this.#progress.size < limit || timeMillis - this.oldestMillis >= MIN_IDLE_MILLIS;
   }
 
   /** Returns the producers as they are now. The producer that has been idle longest comes first. */

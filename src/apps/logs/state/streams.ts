@@ -9,9 +9,12 @@
 
 import type { Bound } from '../../../base/alarms/bounds.ts';
 import { Fullest } from '../../../base/alarms/fullest.ts';
+import { RecentCount } from '../../../base/alarms/recent-count.ts';
 import { Checksum, ownedBy } from '../../../node/machine/freezing/checksum.ts';
 import { isBoundary, type Member, type Partition, Partitions } from '../../../node/machine/freezing/partitions.ts';
+import { frozenValue, joinFrozen } from '../../../node/machine/freezing/pieces.ts';
 import type { FrozenState } from '../../../node/machine/frozen-state.ts';
+import { UNPLACED } from '../../placement/format.ts';
 import { type Epoch, epochsBefore, type Lineage, logIdAt } from '../format/epochs.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
@@ -38,9 +41,9 @@ import {
 } from '../format/streams.ts';
 import type { Retention } from '../format/tiers.ts';
 import { OLDEST_LOGS_VERSION } from '../format/versions.ts';
-import { boundOfLog, PRODUCERS } from './bounds.ts';
-import { maxProducersIn, type ProducerRejection, Producers, type Progress } from './producers.ts';
-import { formatOf, hashOfStream, misplacedRow, type Row, type RowOf } from './snapshot/rows.ts';
+import { ALL_PRODUCERS, boundOfLog, PRODUCERS } from './bounds.ts';
+import { MIN_IDLE_MILLIS, maxProducersIn, type ProducerRejection, Producers, type Progress } from './producers.ts';
+import { formatOf, hashOfStream, misplacedRow, ROW, type Row, type RowOf } from './snapshot/rows.ts';
 import { type Items, itemsOf } from './snapshot/version-5.ts';
 
 interface Log extends Lineage {
@@ -92,6 +95,14 @@ const NO_PRODUCERS = new Producers();
  */
 const MANY_PRODUCERS = 250_000;
 const LONG_IDLE_MILLIS = 7 * 24 * 3_600_000;
+/**
+ * MANY_PRODUCERS suits an ample memory. In a smaller one, all streams together may have one producer for this many bytes.
+ * The producers then take about an eighth of the memory.
+ */
+const MEMORY_BYTES_PER_PRODUCER = 4096;
+/** When that limit is reached, the producers that have been idle this long give way, the first class first. */
+const IDLE_CLASSES_MILLIS = [LONG_IDLE_MILLIS, 24 * 3_600_000, MIN_IDLE_MILLIS];
+const SWEEP_MILLIS = 60_000;
 
 const FORMAT = formatOf('the streams', (stream: Stream) => stream.rows());
 
@@ -107,6 +118,10 @@ export class Streams {
   readonly #softDeleted = new Map<string, number>();
   /** The number of producers that all streams remember. */
   #producerCount = 0;
+  readonly #activeProducers = new RecentCount(MIN_IDLE_MILLIS);
+  #memoryBytes = UNPLACED.memoryBytes;
+  /** No producer is older than this. Not replicated: it only saves searches that would find nothing. */
+  #sweptBeforeMillis = 0;
   readonly #mostProducers = new Fullest(maxProducersIn(OLDEST_LOGS_VERSION));
   /** The time for which `#mostProducers` counts the active producers. Not replicated. */
   #countMillis = 0;
@@ -117,7 +132,26 @@ export class Streams {
 
   measureBounds(nowMillis: number): readonly Bound[] {
     this.#countMillis = nowMillis;
-    return [boundOfLog(PRODUCERS, this.#mostProducers.find(), this.#maxProducers)];
+    const ofOne = boundOfLog(PRODUCERS, this.#mostProducers.find(), this.#maxProducers);
+    if (this.#memoryBytes === UNPLACED.memoryBytes) return [ofOne];
+    return [ofOne, { ...ALL_PRODUCERS, used: this.#activeProducers.at(nowMillis), limit: this.#maxOfAllProducers }];
+  }
+
+  get hasProducers(): boolean {
+    return this.#producerCount > 0;
+  }
+
+  /** The memory that the state lives in, as the log has told it. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
+  fitInto(memoryBytes: number): void {
+    this.#memoryBytes = memoryBytes;
+  }
+
+  get #maxOfAllProducers(): number {
+    return Math.floor(this.#memoryBytes / MEMORY_BYTES_PER_PRODUCER);
   }
 
   get #maxProducers(): number {
@@ -176,9 +210,9 @@ export class Streams {
     const stream = this.#open(name, this.#logs.at(name).id);
     const settings = isJson ? JSON_SETTINGS : DEFAULT_SETTINGS;
     this.#expiring.delete(stream);
-    this.#producerCount -= stream.producers?.size ?? 0;
+    this.#forgetProducers(stream, Number.POSITIVE_INFINITY);
     const mediaType = mediaTypeOf(settings.contentType);
-    this.#change(stream, { settings, mediaType, deadlineMillis: 0, sequence: '', producers: null });
+    this.#change(stream, { settings, mediaType, deadlineMillis: 0, sequence: '' });
   }
 
   renew({ id }: Log, timeMillis: number): void {
@@ -208,8 +242,8 @@ export class Streams {
     let stream = this.#streams.get(id);
     if (stream === undefined) return;
     this.#expiring.delete(stream);
-    this.#producerCount -= stream.producers?.size ?? 0;
-    this.#change(stream, { isDeleted: true, producers: null });
+    this.#forgetProducers(stream, Number.POSITIVE_INFINITY);
+    this.#change(stream, { isDeleted: true });
     this.#countDeleted(stream.name, 1);
     while (stream?.isDeleted && stream.forks === 0) {
       this.#streams.delete(stream.id);
@@ -311,6 +345,8 @@ export class Streams {
       return this.#answer(name, rejection[0], [rejection[1], Number(log.isClosed)]);
     const status = this.#check(operation, log, found);
     if (status !== STATUS.done || log.isClosed) return this.#answer(name, status);
+    if (producer !== null && found?.producers?.has(producer.id) !== true && !this.#makeRoomForProducer(timeMillis))
+      return this.#answer(name, STREAM_STATUS.tooManyProducers, [this.#maxOfAllProducers, 0]);
     this.#logs.append(name, records, timeMillis);
     if (operation.closes) this.#logs.close(name);
     if (streamSequence !== '') this.#change(this.#open(name, log.id), { sequence: streamSequence });
@@ -324,7 +360,7 @@ export class Streams {
     const before = producers.size;
     const isNew = producers.accept(producer, timeMillis, this.#maxProducers);
     if (producers.size > before && this.#producerCount >= MANY_PRODUCERS && this.#logs.version() >= 6)
-      producers.forgetOldest(timeMillis - LONG_IDLE_MILLIS);
+      producers.forgetBefore(timeMillis - LONG_IDLE_MILLIS, 1);
     this.#recount(stream);
     if (!isNew) return;
     this.#producerCount += producers.size - before;
@@ -332,9 +368,31 @@ export class Streams {
     this.#producersGrew(stream);
   }
 
+  /** Forgets idle producers of any stream if the memory has no room for another. Returns whether it then has room. */
+  #makeRoomForProducer(timeMillis: number): boolean {
+    const hasRoom = (): boolean => this.#producerCount < this.#maxOfAllProducers;
+    for (const idleMillis of IDLE_CLASSES_MILLIS) {
+      const beforeMillis = timeMillis - (timeMillis % SWEEP_MILLIS) - idleMillis;
+      if (hasRoom() || beforeMillis <= this.#sweptBeforeMillis) continue;
+      for (const stream of this.#streams.values()) this.#forgetProducers(stream, beforeMillis);
+      this.#sweptBeforeMillis = beforeMillis;
+    }
+    return hasRoom();
+  }
+
+  /** Forgets the producers of a stream whose last append was before `beforeMillis`. */
+  #forgetProducers(stream: Stream, beforeMillis: number): void {
+    if (stream.producers === null || stream.producers.oldestMillis >= beforeMillis) return;
+    const producers = this.#producersToChange(stream);
+    const before = producers.size;
+    producers.forgetBefore(beforeMillis);
+    this.#producerCount -= before - producers.size;
+    this.#change(stream, { producers: producers.size === 0 ? null : producers });
+  }
+
   /** Returns the producers of a stream for a change. Call `#recount` after the change. */
   #producersToChange(stream: Stream): Producers {
-    if (stream.producers === null) this.#change(stream, { producers: new Producers() });
+    if (stream.producers === null) this.#change(stream, { producers: new Producers(this.#activeProducers) });
     this.#partitions.changing(stream);
     return stream.producers as Producers;
   }
@@ -424,7 +482,10 @@ export class Streams {
   }
 
   freeze(): FrozenState {
-    return this.#partitions.freeze(this.#checksum.value);
+    const streams = this.#partitions.freeze(this.#checksum.value);
+    const memoryBytes = this.#memoryBytes;
+    if (memoryBytes === UNPLACED.memoryBytes) return streams;
+    return joinFrozen([frozenValue(FORMAT.name, ROW, { kind: 'memory', memoryBytes }), streams]);
   }
 
   /** The streams, for a snapshot of version 5. */
@@ -432,7 +493,8 @@ export class Streams {
     return itemsOf([...this.#streams.values()], FORMAT);
   }
 
-  restore(row: RowOf<'stream' | 'producer'>): void {
+  restore(row: RowOf<'memory' | 'stream' | 'producer'>): void {
+    if (row.kind === 'memory') return void this.fitInto(row.memoryBytes);
     if (row.kind === 'stream') return void this.#add(new Stream(row));
     const stream = this.#streams.get(row.owner);
     if (stream === undefined) throw misplacedRow();

@@ -711,6 +711,7 @@ export class LogTable {
             this.#change(log, { trimIndex: row.trimIndex, dropsUnread: row.dropsUnread });
           else log.records.restore(row);
           break;
+        case 'memory':
         case 'stream':
         case 'producer':
           this.streams.restore(row);

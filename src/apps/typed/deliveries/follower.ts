@@ -29,6 +29,7 @@ import {
   type Place,
   type Progress,
   progressIn,
+  senderShardOf,
   sourcesIn,
   withoutPosition,
 } from './format.ts';
@@ -72,6 +73,8 @@ export class Follower {
   #heldAt = Number.NEGATIVE_INFINITY;
   /** The move of the hold that is under way, if any. */
   #moving: Promise<void> | null = null;
+  /** Whether the receiver has said that it accepts trace contexts. It is asked again after each failure. */
+  #acceptsTraces = false;
 
   /** The follower keeps `state` up to date. */
   constructor(receive: Receive, receiver: Receiver, sender: Sender, state: SourceState) {
@@ -107,6 +110,7 @@ export class Follower {
 
   /** Deals with one page of the source after the other, and yields how many of its events were delivered. */
   async *#pages(signal: AbortSignal, mayWait: boolean): AsyncGenerator<number, void> {
+    this.#acceptsTraces = false;
     const state = this.#state;
     const { client, loggedMillis } = this.#receiver;
     const ask = (query: Uint8Array) => this.#sender.client.read(query, { signal, deadlineMillis: READ_MILLIS });
@@ -218,8 +222,9 @@ export class Follower {
         ),
       );
       if (traces.every((trace) => trace === undefined)) return [];
-      const { runtime = 0 } = await describeMachine(this.#receiver.client, { signal });
-      return runtime >= RUNTIME_WITH.tracedDeliveries ? traces : [];
+      this.#acceptsTraces ||=
+        ((await describeMachine(this.#receiver.client, { signal })).runtime ?? 0) >= RUNTIME_WITH.tracedDeliveries;
+      return this.#acceptsTraces ? traces : [];
     } catch {
       return [];
     }
@@ -233,7 +238,7 @@ export class Follower {
       const obstacle = { origin: this.#origin, logId: logIdAt(page, index), index };
       return { to: seen, obstacle, events: [], cause };
     };
-    if (Math.floor(seen.origin / ORIGINS_PER_SHARD) !== this.#sender.shard)
+    if (senderShardOf(seen) !== this.#sender.shard)
       return stopAt(0, new Error(`the machine ${from} was deleted and created again, so events may have been lost`));
     const gap = position.gapBefore(page);
     if (gap?.code === 'RANGE_GONE') return stopAt(page.firstIndex - 1, gap);

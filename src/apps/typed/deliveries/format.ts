@@ -53,10 +53,12 @@ export interface Place {
 
 export const ORIGINS_PER_SHARD = 2 ** 32;
 
+export const senderShardOf = ({ origin }: Place): number => Math.floor(origin / ORIGINS_PER_SHARD);
+
 /** Returns the cursor of a delivery that was ended at `place` (unlisted.ts). */
 export const endedAt = (place: Place): Place => ({
   ...place,
-  origin: (Math.floor(place.origin / ORIGINS_PER_SHARD) + 1) * ORIGINS_PER_SHARD - 1,
+  origin: (senderShardOf(place) + 1) * ORIGINS_PER_SHARD - 1,
 });
 export const isEnded = (cursor: Place): boolean => cursor.origin === endedAt(cursor).origin;
 

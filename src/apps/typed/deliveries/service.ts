@@ -24,7 +24,7 @@ import { labelOf, machineNamed } from '../../../core/shards.ts';
 import type { BuiltInContext, BuiltInServiceFactory } from '../../../node/worker/built-in-service.ts';
 import type { Service, WorkerContext } from '../../../node/worker/service.ts';
 import { Follower, type Receiver, type Sender } from './follower.ts';
-import { ORIGINS_PER_SHARD, withoutPosition } from './format.ts';
+import { senderShardOf, withoutPosition } from './format.ts';
 import { SourceHold } from './hold.ts';
 import { nameOfReceive, type Receive, type Receiving } from './options.ts';
 import { deliveriesStatus, newSourceState, type SourceState, updateDeliveryAlarms } from './status.ts';
@@ -152,7 +152,7 @@ class Leadership {
   /** Removes the hold of a delivery that an operator has ended. A sender that was deleted has no holds. */
   async #release({ source, cursor }: EndedDelivery, signal: AbortSignal): Promise<void> {
     const [from, event] = withoutPosition(source).split(/:(.*)/) as [string, string];
-    const shard = Math.floor(cursor.origin / ORIGINS_PER_SHARD);
+    const shard = senderShardOf(cursor);
     const found = await this.#machines.find(from);
     if (found === null || shard < found.firstShard) return;
     const client = await this.#machines.connect(shard);

@@ -50,8 +50,7 @@ export const TYPED_COMMAND = {
   retryTimers: 210,
   dropTimers: 211,
   expire: 220,
-  place: 221,
-  evictKeys: 222,
+  // ../../placement/format.ts has the next two numbers.
 } as const;
 /**
  * The kinds of queries. `fit` is sent to new code in a dry run, and throws if that code cannot work with the state that

@@ -25,7 +25,7 @@ export const RUNTIME_WITH = {
   deliveries: 5,
   /** Version 7 of the named logs, in which readers hold their logs. */
   logsVersion7: 6,
-  /** The commands `place` and `evictKeys` (placement.ts). */
+  /** The commands `place` and `evictKeys` (../../placement/format.ts). */
   placement: 6,
   /** The command `deliverTraced` (../deliveries/format.ts). */
   tracedDeliveries: 6,

@@ -41,6 +41,7 @@ import { DELIVERIES_LOG } from '../../logs/format/names.ts';
 import { QUERY } from '../../logs/format/queries.ts';
 import { decodeTracesQuery, TRACES } from '../../logs/format/traces.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
+import { PLACE, PLACEMENT_COMMAND, type PlacementReport } from '../../placement/format.ts';
 import { deliver, passSkippedEntry, skipDelivery } from '../deliveries/apply.ts';
 import { decodeDelivery, isDelivery, SKIP_DELIVERY } from '../deliveries/format.ts';
 import { CallCounts } from '../format/call-counts.ts';
@@ -56,7 +57,6 @@ import {
   withoutMessages,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
-import { PLACE, type PlacementReport } from '../format/placement.ts';
 import type { Probe } from '../format/probes.ts';
 import type { ApprovedPlan } from '../format/rollback.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
@@ -131,8 +131,8 @@ export class TypedMachine implements BuiltInStateMachine {
       return RESOLVED.encode(this.#parts.timers.resolve(NUMBERS.decode(command.subarray(1)), dueMillis));
     }
     if (this.#parts.runtime >= RUNTIME_WITH.placement) {
-      if (kind === TYPED_COMMAND.place) return void this.#parts.place(PLACE.decode(command));
-      if (kind === TYPED_COMMAND.evictKeys) return void this.#parts.keys.evictLingering();
+      if (kind === PLACEMENT_COMMAND.place) return void this.#parts.place(PLACE.decode(command));
+      if (kind === PLACEMENT_COMMAND.evictKeys) return void this.#parts.keys.evictLingering();
     }
     const mayReceive = this.#parts.runtime >= RUNTIME_WITH.deliveries;
     if (kind === TYPED_COMMAND.skipDelivery && mayReceive)
@@ -252,10 +252,10 @@ export class TypedMachine implements BuiltInStateMachine {
 
   /** Returns null while nothing in the state depends on the placement. */
   #placementReport(): PlacementReport | null {
-    const { runtime, placement, keys, kept, traces } = this.#parts;
+    const { runtime, placement, keys, kept, traces, logs } = this.#parts;
     const checksKeys = this.#definition.shardKeys !== null;
-    if (runtime < RUNTIME_WITH.placement || (!checksKeys && keys.isEmpty && kept.isEmpty && traces.isEmpty))
-      return null;
+    const hasTables = !keys.isEmpty || !kept.isEmpty || !traces.isEmpty || logs.streams.hasProducers;
+    if (runtime < RUNTIME_WITH.placement || !(checksKeys || hasTables)) return null;
     return { ...placement, checksKeys, hasLingeringKeys: keys.hasLingering };
   }
 

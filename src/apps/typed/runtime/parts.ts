@@ -10,7 +10,7 @@
  *    If the snapshot has trace contexts, a `u8` 1 follows. From runtime 5 on, the history of the code comes last
  *    (code-history.ts). It never begins with that byte.
  * 2. A JSON array with the names of the top-level fields that the machine's `state()` declares. From runtime 6 on, a
- *    piece with the placement follows (../format/placement.ts).
+ *    piece with the placement follows (../../placement/format.ts).
  * 3. The pieces of the trace contexts, if there are any. They are no part of the state, and the digest leaves them out.
  * 4. The pieces of the kept states, the idempotency keys, the timers, the named logs and the store, in this order.
  */
@@ -22,8 +22,8 @@ import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import * as codec from '../../../wire/codec.ts';
 import { LogTable } from '../../logs/state/table.ts';
+import { PLACEMENT, type Placement, UNPLACED } from '../../placement/format.ts';
 import { CALL_NAME } from '../format/calls.ts';
-import { PLACEMENT, type Placement, UNPLACED } from '../format/placement.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { KeptStates } from '../rollback/kept-states.ts';
 import { Recorder } from '../telemetry/recorder.ts';
@@ -134,7 +134,7 @@ export class Parts {
   /** Applies the command `place`. Each table that the machine fills by itself takes its size from the memory. */
   place(placement: Placement): void {
     this.#placement = placement;
-    for (const table of [this.keys, this.kept, this.traces]) table.fitInto(placement.memoryBytes);
+    for (const table of [this.keys, this.kept, this.traces, this.logs.streams]) table.fitInto(placement.memoryBytes);
   }
 
   digest(): string {

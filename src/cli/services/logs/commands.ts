@@ -286,7 +286,11 @@ const list = defineCommand({
 
 /** Throws BAD_OPTION if a reader of the log has not yet reached the record at `index`. */
 async function assertRead(found: NamedLog, index: number): Promise<void> {
-  const [slowest] = await found.readers();
+  const [slowest] = await found.readers().catch((error: unknown) => {
+    // A worker of version 0.3.0 does not know this query. Its logs have no holds either.
+    if (isScriptoriumError(error) && error.code === 'COMMAND_FAILED') return [];
+    throw error;
+  });
   if (slowest === undefined || slowest.position >= index) return;
   const reader = `${slowest.kind} ${slowest.name}${slowest.log === found.name ? '' : ` of ${slowest.log}`}`;
   throw badOption(

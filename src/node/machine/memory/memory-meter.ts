@@ -92,7 +92,8 @@ export class MemoryMeter {
   readonly #gauge: MemoryGauge;
   readonly #system: typeof SYSTEM;
   /** The heap's limit in bytes without the young generation, which the state cannot use. */
-  readonly #heapBytes = oldGenerationBytes();
+  /** The limit of this thread's heap. */
+  readonly heapBytes = oldGenerationBytes();
   readonly #need: ProcessNeed;
   kind: StateKind = 'single';
   /** The quota for this thread's heap and buffers; null if there is none. */
@@ -103,14 +104,9 @@ export class MemoryMeter {
   #ownBytes = 0;
   /** Returns `BuiltInStateMachine.deferredHeapBytes`. Those bytes count towards both limits. */
   measureDeferredBytes = (): number => 0;
-  /**
-   * The session table must have the same limits on every worker and in every reader of the log, so it cannot take its size
-   * from a quota. Nor can a user free it. So it counts against the heap and the process, but not against the quota.
-   */
-  measureSessionBytes = (): number => 0;
   /** The deferred bytes, measured together with the heap, into which they move over time. */
   #deferredBytes = 0;
-  #heapUse: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
+  #heapUse: MemoryUse = { share: 0, limitBytes: this.heapBytes };
   #processUse: MemoryUse;
   #polledAt = 0;
   /** A value of STATES_IN_DEPLOY; null if the code is never replaced by a deploy. */
@@ -170,7 +166,7 @@ export class MemoryMeter {
   /** Updates the heap's share from the latest full collection. Forces a collection if the heap is nearly full. */
   #sample(): void {
     const { objects, pages, outside } = readNow();
-    const dueBytes = Math.max(NEARLY_ALL * this.#heapBytes, this.#collectedAt + 2 * STEP * this.#heapBytes);
+    const dueBytes = Math.max(NEARLY_ALL * this.heapBytes, this.#collectedAt + 2 * STEP * this.heapBytes);
     // Reading the spaces is slower than reading the totals, so the totals are compared first.
     const occupied = pages > dueBytes ? pages - youngRoomNow() : 0;
     if (occupied > dueBytes) {
@@ -183,7 +179,7 @@ export class MemoryMeter {
       this.collect();
       return;
     }
-    const stepBytes = STEP * Math.min(this.#heapBytes, this.quotaBytes ?? this.#heapBytes);
+    const stepBytes = STEP * Math.min(this.heapBytes, this.quotaBytes ?? this.heapBytes);
     if (++this.#samples < MAX_SAMPLES && Math.abs(usedBytes - this.#usedBytes) < stepBytes) return;
     this.#samples = 0;
     this.#usedBytes = usedBytes;
@@ -281,20 +277,20 @@ export class MemoryMeter {
    * into the gaps. `pages` must not include the free room of the young generation.
    */
   #noteHeap(objects: number, pages: number): void {
-    if (pages < NEARLY_ALL * NEARLY_ALL * this.#heapBytes) this.#collectedAt = 0;
+    if (pages < NEARLY_ALL * NEARLY_ALL * this.heapBytes) this.#collectedAt = 0;
     this.#deferredBytes = this.measureDeferredBytes();
-    this.#heapUse = { share: (objects + pages) / 2 / this.#heapBytes, limitBytes: this.#heapBytes };
+    this.#heapUse = { share: (objects + pages) / 2 / this.heapBytes, limitBytes: this.heapBytes };
   }
 
   #show(): void {
-    const heapUse = { ...this.#heapUse, share: this.#heapUse.share + this.#deferredBytes / this.#heapBytes };
+    const heapUse = { ...this.#heapUse, share: this.#heapUse.share + this.#deferredBytes / this.heapBytes };
     const use = heapUse.share > this.#processUse.share ? heapUse : this.#processUse;
     const { quotaBytes } = this;
     // A shard shows its own quota, unless another limit is nearer and is reached.
-    const ownShare = quotaBytes === null ? 0 : Math.max(1, this.#ownBytes - this.measureSessionBytes()) / quotaBytes;
+    const ownShare = quotaBytes === null ? 0 : Math.max(1, this.#ownBytes) / quotaBytes;
     const showsQuota = quotaBytes !== null && (use.share < FULL_SHARE || ownShare > use.share);
     this.#gauge.show(showsQuota ? { share: ownShare, limitBytes: quotaBytes, isQuota: true } : use);
-    this.#gauge.deployUse = this.#deployUse(heapUse.share * this.#heapBytes);
+    this.#gauge.deployUse = this.#deployUse(heapUse.share * this.heapBytes);
   }
 
   /** Returns the size of the state, and the size at which its copies would fill the process or one thread's heap. */
@@ -303,7 +299,7 @@ export class MemoryMeter {
     if (states === null) return null;
     const used = stateHeapBytes + this.#bufferBytes + this.#need.nativeBytes;
     const inProcess = (ABANDON_COPY_SHARE * this.#processUse.limitBytes - this.#need.unrelatedBytes) / states;
-    const inHeap = this.#heapBytes / (states - 1) + (used - stateHeapBytes);
+    const inHeap = this.heapBytes / (states - 1) + (used - stateHeapBytes);
     return { used: Math.round(used), limit: Math.max(1, Math.round(Math.min(inProcess, inHeap))) };
   }
 }

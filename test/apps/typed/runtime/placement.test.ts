@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import * as z from 'zod';
-import { TYPED_COMMAND } from '../../../../src/apps/typed/format/calls.ts';
-import { PLACE, UNPLACED } from '../../../../src/apps/typed/format/placement.ts';
-import { placementServiceWith } from '../../../../src/apps/typed/server/placement.ts';
+import { PLACE, type Placement, UNPLACED } from '../../../../src/apps/placement/format.ts';
+import { placementService } from '../../../../src/apps/placement/service.ts';
 import { shardOf } from '../../../../src/base/shard-of.ts';
 import type { MemoryUse } from '../../../../src/core/types.ts';
 import { defineMachine, machineClient } from '../../../../src/machine.ts';
@@ -35,23 +34,26 @@ const billingWith = (shardKeys: Record<string, string | true | null>) =>
 const billing = billingWith({ charge: 'tenant', receipt: null, charged: true });
 
 /** Runs the leader's service beside a machine. `settle` does what the worker does within a second. */
-function led(running: Running, given: Parameters<typeof placementServiceWith>[0]) {
+function led(running: Running, given: Partial<Placement>) {
   const worker = { memory: null as MemoryUse | null, isDue: false, commands: 0 };
   const report = (): void => service.applied?.(running.machine.report?.().placement);
-  const service = placementServiceWith(given)({
-    client: {
-      ...running.service,
-      async propose(command) {
-        worker.commands++;
-        const applied = await running.service.propose(command);
-        report();
-        return applied;
+  const service = placementService(
+    {
+      client: {
+        ...running.service,
+        async propose(command) {
+          worker.commands++;
+          const applied = await running.service.propose(command);
+          report();
+          return applied;
+        },
       },
+      memory: () => worker.memory,
+      wakeAt: () => (worker.isDue = true),
+      resumeWrites() {},
     },
-    memory: () => worker.memory,
-    wakeAt: () => (worker.isDue = true),
-    resumeWrites() {},
-  });
+    given,
+  );
   async function settle(): Promise<void> {
     report();
     service.checkAlarms?.();
@@ -172,7 +174,6 @@ describe('the table of idempotency keys', () => {
 
   test('no client can place a machine where no shard is', () => {
     const bytes = Buffer.from(PLACE.encode({ ...UNPLACED, position: 1, shards: 2 }));
-    assert.equal(bytes[0], TYPED_COMMAND.place);
     assert.throws(() => new Running(billing).apply(bytes.fill(0, 2, 3)), /a position that no shard has/);
   });
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeRead } from '../../../../src/apps/logs/format/queries.ts';
 import { encodeTracesQuery, TRACES } from '../../../../src/apps/logs/format/traces.ts';
+import { PLACE, UNPLACED } from '../../../../src/apps/placement/format.ts';
 import {
   GENERATION_EVENTS,
   MAX_CHAINED_TIMERS,
@@ -85,5 +86,16 @@ test('the table drops the oldest events, and takes no more timers when it is ful
   copy.fire();
   const indexes = [GENERATION_EVENTS, GENERATION_EVENTS + 1, 2 * GENERATION_EVENTS + 1];
   assert.deepEqual(contextsOf(copy, 'jobs', indexes), [null, ONE, TWO]);
+  assert.deepEqual(contextsOf(copy, 'reminders', [1]), [null]);
+});
+
+test('in a small memory, the table keeps fewer events and timers', () => {
+  const copy = new Reporting(desk);
+  copy.apply(PLACE.encode({ ...UNPLACED, memoryBytes: 64 * 1024 * 1024 }));
+  const events = Math.ceil(GENERATION_EVENTS / 8);
+  copy.call(traced(ONE, 'orderMany', 2 * events + 1), traced(ONE, 'remindMany', Math.ceil(MAX_TRACED_TIMERS / 8)));
+  copy.call(traced(TWO, 'chain', 1));
+  copy.fire();
+  assert.deepEqual(contextsOf(copy, 'jobs', [events, events + 1]), [null, ONE]);
   assert.deepEqual(contextsOf(copy, 'reminders', [1]), [null]);
 });

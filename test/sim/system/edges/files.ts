@@ -43,6 +43,7 @@ export class Files {
       closeSync: () => {},
       existsSync: (path: Path) => [...this.#contents.keys()].some((file) => `${file}/`.startsWith(`${plain(path)}/`)),
       mkdirSync: () => {},
+      lstatSync: () => ({ uid: 0, mode: 0o700 }),
       readdirSync: () => [],
       readFileSync: (path: Path, encoding?: BufferEncoding) =>
         encoding === undefined ? this.read(plain(path)) : this.read(plain(path)).toString(encoding),

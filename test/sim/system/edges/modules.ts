@@ -116,6 +116,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       availableParallelism: () => 4,
       hostname: () => (world.hasOneHost ? 'simulated' : owner.name),
       release: () => '6',
+      tmpdir: () => `/simulated/temporary/${owner.name}`,
       cpus: () => [],
       totalmem: () => 8 * GIBIBYTE,
       getPriority: () => 0,

@@ -50,6 +50,7 @@ export class Process {
       require: modulesFor(this),
       process: {
         pid: 1,
+        getuid: () => 0,
         env: {},
         execArgv: [],
         stdout: { writableLength: 0 },

@@ -4,7 +4,7 @@
  * 1. The base of ids, if it is set. Then each data blob.
  * 2. Each log, followed by its cursors, their sources, its trimming, its extents and the runs of records in its tail.
  * 3. The counter of the consumer groups. Then each group, followed by its pending, waiting and sent-back records.
- * 4. Each stream, followed by its producers.
+ * 4. The memory, if the machine has been told it. Then each stream, followed by its producers.
  *
  * No row is large, so that a snapshot can be written in short steps, and cut into pieces that the next snapshot can use
  * again (src/node/machine/freezing/partitions.ts).
@@ -101,6 +101,7 @@ const KINDS = {
   idBase: struct({ idBase: u64 }),
   source: struct({ owner: u64, name: NAME_FIELD, source: NAME_FIELD }),
   trimming: struct({ owner: u64, trimIndex: u64, dropsUnread: flag }),
+  memory: struct({ memoryBytes: u64 }),
 };
 
 export const ROW = union(choice(Object.keys(KINDS)) as codec.Codec<string | number>, KINDS);
@@ -152,6 +153,7 @@ function checksumOf(row: Row): number {
     case 'trimming':
       return ownedBy(row.owner, hashOfTrimming(row));
     case 'idBase':
+    case 'memory':
     case 'groupCounter':
       return 0;
     case 'group':

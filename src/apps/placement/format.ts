@@ -1,13 +1,15 @@
 /**
  * A state machine must compute the same results on every worker, so it can know only what its log tells it. But two of
  * its rules depend on where it runs: which keys belong to its shard, and how much memory its tables may take. So the
- * leader writes these facts to the log, with the command `place` (../server/placement.ts). It exists from version 6 of
- * the typed runtime on. A snapshot holds the same fields.
+ * leader writes these facts to the log, with the command `place` (service.ts). Typed machines have that command from
+ * version 6 of their runtime on, and the named logs from their version 7 on.
  */
-import * as codec from '../../../wire/codec.ts';
-import { TYPED_COMMAND } from './calls.ts';
+import * as codec from '../../wire/codec.ts';
 
 const { struct, tagged, u8, u64 } = codec;
+
+/** The first byte of each command. No other command of a typed machine or of the named logs begins with it. */
+export const PLACEMENT_COMMAND = { place: 221, evictKeys: 222 } as const;
 
 export interface Placement {
   /** The position of the shard in its machine, from 0. */
@@ -27,7 +29,7 @@ const MIN_MEMORY_BYTES = 2 ** 24;
 export const PLACEMENT: codec.Codec<Placement> = struct({ position: u8, shards: u8, memoryBytes: u64 })
   .refuse('a position that no shard has', ({ position, shards }) => position >= shards)
   .refuse('too little memory for a state', ({ memoryBytes }) => memoryBytes < MIN_MEMORY_BYTES);
-export const PLACE = tagged(TYPED_COMMAND.place, PLACEMENT);
+export const PLACE = tagged(PLACEMENT_COMMAND.place, PLACEMENT);
 
 /** What the state machine reports to the leader's service while its placement matters. */
 export interface PlacementReport extends Placement {

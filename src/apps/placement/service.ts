@@ -1,28 +1,29 @@
 /**
- * The leader's service that tells a typed state machine where it runs (../format/placement.ts). It also makes the
+ * The leader's service that tells a state machine where it runs (format.ts). It also makes the
  * idempotency keys that merely linger give way before the memory is full. The machine reports to this service only once
  * one of these matters, so the log of most machines never gets such a command.
  */
-import { FULL_SHARE } from '../../../core/limits.ts';
-import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
-import type { Service } from '../../../node/worker/service.ts';
-import { TYPED_COMMAND } from '../format/calls.ts';
-import { AMPLE_MEMORY_BYTES, PLACE, type Placement, type PlacementReport, UNPLACED } from '../format/placement.ts';
+import { FULL_SHARE } from '../../core/limits.ts';
+import type { BuiltInContext } from '../../node/worker/built-in-service.ts';
+import type { Service } from '../../node/worker/service.ts';
+import {
+  AMPLE_MEMORY_BYTES,
+  PLACE,
+  PLACEMENT_COMMAND,
+  type Placement,
+  type PlacementReport,
+  UNPLACED,
+} from './format.ts';
 
 /** From this share of the memory on, lingering keys are evicted. Commands are refused a little above it. */
 const TIGHT_SHARE = FULL_SHARE * (7 / 8);
-const EVICT_KEYS = Uint8Array.of(TYPED_COMMAND.evictKeys);
+const EVICT_KEYS = Uint8Array.of(PLACEMENT_COMMAND.evictKeys);
 const EVEN_IF_FULL = { evenIfFull: true };
 
 type Worker = Pick<BuiltInContext, 'client' | 'memory' | 'wakeAt' | 'resumeWrites'>;
 
 /** @param given - What the worker's options say. `memoryBytes` is the quota of a shard, if it has one. */
-export const placementServiceWith =
-  (given: Partial<Placement>) =>
-  (worker: Worker): Service =>
-    placementService(worker, given);
-
-function placementService(worker: Worker, given: Partial<Placement>): Service {
+export function placementService(worker: Worker, given: Partial<Placement>): Service {
   let own: Placement = { ...UNPLACED, ...given };
   let logged: PlacementReport | null = null;
   const isOtherShard = (): boolean =>
