@@ -84,6 +84,18 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'a leader commits what it has sent as soon as any scribe answers',
+    rule: 'R11',
+    caughtBy: 'commit-not-chosen',
+    patches: [
+      {
+        file: 'core/worker/leadership.js',
+        find: 'state.advanceCommit(durable);',
+        replace: 'state.advanceCommit(state.log.tail.index);',
+      },
+    ],
+  },
+  {
     name: 'acknowledge before fsync',
     rule: 'R14',
     caughtBy: 'acknowledged-before-durable',
