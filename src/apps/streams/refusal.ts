@@ -56,7 +56,10 @@ const BY_STATUS: Readonly<Record<number, readonly [status: number, reason: strin
   [STREAM_STATUS.sequenceRegressed]: [409, 'stream-seq must be greater than the last one, compared as text'],
   [STREAM_STATUS.staleEpoch]: [403, 'the producer has begun a later epoch'],
   [STREAM_STATUS.epochNotBegun]: [400, 'a new epoch must begin with producer-seq 0'],
-  [STREAM_STATUS.gap]: [409, 'an earlier append of this producer is missing; send that first'],
+  [STREAM_STATUS.gap]: [
+    409,
+    'an earlier append of this producer is missing; send that first, or after an hour of silence raise the epoch',
+  ],
   [STREAM_STATUS.tooManyProducers]: [429, 'too many producers have written within an hour; reuse a producer id'],
 };
 

@@ -1,4 +1,7 @@
-/** Makes `node.machines`, and passes the news from the node's thread to the shards. This runs in the application's thread. */
+/**
+ * Makes `node.machines`, and passes the news from the node's thread to the shards. This runs in the application's
+ * thread.
+ */
 import { wholeMachine } from '../../apps/typed/client/machine-client.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { labelOf } from '../../core/shards.ts';

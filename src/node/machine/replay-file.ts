@@ -20,7 +20,9 @@ import type { Index } from '../../core/types.ts';
 import { struct, u32, u64 } from '../../wire/codec.ts';
 
 const VERSION = 1;
-/** A worker can be ready before the next leader commits the fatal entry, so the file outlasts that moment by this long. */
+/**
+ * A worker can be ready before the next leader commits the fatal entry, so the file outlasts that moment by this long.
+ */
 const SETTLE_MILLIS = 10_000;
 
 /**
@@ -46,9 +48,9 @@ interface Owner {
 }
 
 /**
- * Returns the path of a worker's file; null if there is no safe place for it. A worker without a scribe has no directory,
- * and uses a folder in its systemd runtime directory, or else in the temporary directory. The name of that folder can be
- * guessed, so its owner is checked.
+ * Returns the path of a worker's file; null if there is no safe place for it. A worker without a scribe has no
+ * directory, and uses a folder in its systemd runtime directory, or else in the temporary directory. The name of that
+ * folder can be guessed, so its owner is checked.
  */
 export function replayPathOf({ directory, clusterId, address, shard = 0 }: Owner): string | null {
   const name = shard === 0 ? 'replaying' : `replaying-${shard}`;

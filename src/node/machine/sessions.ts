@@ -6,9 +6,9 @@
  * For each call that has taken effect, the table remembers an *answer*: the call's place in the log, and the *results*
  * of its commands. If the client sends a call again, it gets that answer, and the call is not applied again (C01).
  *
- * Clients seldom close their sessions, so the table fills up with sessions that nobody uses. It cannot forget them sooner
- * in a small memory, because every worker and every reader of the log must forget the same sessions. But what it remembers
- * can take less room. Two things therefore depend on the memory, and neither changes which calls are applied:
+ * Clients seldom close their sessions, so the table fills up with sessions that nobody uses. It cannot forget them
+ * sooner in a small memory, because every worker and every reader of the log must forget the same sessions. But what it
+ * remembers can take less room. Two things therefore depend on the memory, and neither changes which calls are applied:
  * - Beyond a share of the memory, the oldest results are dropped.
  * - Beyond another share, the least recently used sessions are *packed* into a few bytes each, without their results.
  */
@@ -51,8 +51,13 @@ const MAX_SPAN = 256 * 1024;
 export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
 /** The share of the memory for the kept results. The sessions that are not packed have a share of the same size. */
 const MEMORY_SHARE = 1 / 8;
-/** Only a session that has been idle for this long is packed. Otherwise each call might have to unpack its session. */
-const PACK_AFTER_MILLIS = 1000;
+/**
+ * Only a session that has been idle for this long is packed. Otherwise each call might have to unpack its session, and
+ * a retry after a failover might find its result gone.
+ */
+const PACK_AFTER_MILLIS = 10_000;
+/** A restore packs after this many sessions. V8 is slow to find the first entry of a Map from which many were deleted. */
+const PACK_EVERY = 1024;
 /** An answer leaves out any result that is larger than this. The command is still not applied twice. */
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
 /** Consecutive equal results of up to this size share one copy. */
@@ -235,7 +240,7 @@ export class Sessions {
     const next = (): ByteReader => new ByteReader(pieces.next() ?? NO_BYTES);
     const count = next().u32();
     while (this.size < count) {
-      this.#packIdle(0);
+      if (this.size % PACK_EVERY === 0) this.#packIdle(0);
       const head = next();
       const number = head.u64();
       const fields = { key: head.u32(), firstOpen: head.u64() };
@@ -251,6 +256,7 @@ export class Sessions {
       }
       if (this.#tableBytes > MAX_TABLE_BYTES) throw damaged();
     }
+    this.#packIdle(0);
   }
 
   /** Must be called before every change of a session's replicated fields. */
@@ -288,11 +294,15 @@ export class Sessions {
     }
   }
 
+  get #needsPacking(): boolean {
+    return SESSION_BYTES * this.#sessions.size + this.#tableBytes - this.#packedTableBytes > this.#maxUnpackedBytes;
+  }
+
   /** While the unpacked sessions take too much memory, packs those that were last used at `idleMillis` or earlier. */
   #packIdle(idleMillis: number): void {
-    while (SESSION_BYTES * this.#sessions.size + this.#tableBytes - this.#packedTableBytes > this.#maxUnpackedBytes) {
-      const session = this.#sessions.values().next().value!;
-      if (session.usedMillis > idleMillis) return;
+    if (!this.#needsPacking) return;
+    for (const session of this.#sessions.values()) {
+      if (!this.#needsPacking || session.usedMillis > idleMillis) return;
       this.#sessions.delete(session.id);
       this.#packed.set(session.id, pack(session));
       this.#packedTableBytes += tableBytesOf(session);

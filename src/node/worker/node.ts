@@ -284,7 +284,10 @@ export class WorkerNode implements LogService {
       const parts = { options: { ...options, machine, serviceTable }, transport, opened, clock, onStopped };
       const node = new WorkerNode(parts);
       node.#recallCrashes();
-      await retry(() => node.#startIncarnation());
+      await retry(() => node.#startIncarnation()).catch((error: unknown) => {
+        node.#crashes.replayFile?.stopped();
+        throw error;
+      });
       node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
       node.#readiness.start(() => node.#crashes.replayFile?.ready(systemClock.now()));
       node.metrics.start();
@@ -300,7 +303,10 @@ export class WorkerNode implements LogService {
     const { directory, clusterId, shard, machine } = this.#options;
     if (machine === null || isEngine(machine)) return;
     const path = replayPathOf({ directory, clusterId, address: this.address, shard });
-    if (path === null) return;
+    if (path === null) {
+      this.#log.warn({}, 'this worker cannot count its crashes; set TMPDIR to a directory that only it writes to');
+      return;
+    }
     this.#crashes.replayFile = new ReplayFile(path);
     const index = this.#crashes.replayFile.fatalIndex;
     if (index === null) return;

@@ -11,7 +11,8 @@
  * - The writer lock names the one leader that may write.
  *
  * Each shard has its own history, with all these kinds of objects. That of shard 0 lies directly in the cluster's
- * folder, and that of shard N in `shards/N/` below it. A listing never descends into folders, so it sees one shard only.
+ * folder, and that of shard N in `shards/N/` below it. A listing never descends into folders, so it sees one shard
+ * only.
  *
  * There is no index object. A restore is planned from the objects' names alone, and assumes that every listed segment
  * and snapshot is usable. So a segment or snapshot must be written only after the bundles and data blobs that it needs.
@@ -101,7 +102,8 @@ export const clustersIn = async (store: Store, signal?: AbortSignal): Promise<st
   (await store.folders(signal)).filter((name) => /^[0-9a-f]{32}$/.test(name));
 
 /**
- * The archive of one shard of a cluster. A string named `key` is the name of an object, and an `ArchiveKey` is the encryption key.
+ * The archive of one shard of a cluster. A string named `key` is the name of an object, and an `ArchiveKey` is the
+ * encryption key.
  *
  * Any request may reject with STORE_FAILED, ABORTED or CLOSED, and a failed put is safe to repeat. A read may also
  * reject with RANGE_GONE (the object is missing), CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT. The message names the
@@ -134,9 +136,9 @@ export class Archive {
   }
 
   /**
-   * Looks for this archive by listing, as a restore does. Call it once something has been archived. Resolves with what is
-   * wrong, or with null. A store can keep and return every object, and still list them wrongly. s3rver 3.7.1 lists no folder that
-   * holds only folders.
+   * Looks for this archive by listing, as a restore does. Call it once something has been archived. Resolves with what
+   * is wrong, or with null. A store can keep and return every object, and still list them wrongly. s3rver 3.7.1 lists
+   * no folder that holds only folders.
    */
   async whyNotFound(signal?: AbortSignal): Promise<string | null> {
     const remedy = 'use a store whose listings work, and allow the worker to list it';

@@ -293,7 +293,7 @@ describe('a session table in a small memory', () => {
       key: fc.constantFrom(5, 5, 5, 6),
       sequence: fc.integer({ min: 1, max: 12 }),
       open: fc.nat(5),
-      pauseMillis: fc.constantFrom(0, 600, 2000),
+      pauseMillis: fc.constantFrom(0, 6000, 20_000),
       isRestored: fc.boolean(),
     });
     const decisionOf = (verdict: Verdict) => (typeof verdict === 'string' ? verdict : { ...verdict, results: null });
@@ -330,7 +330,7 @@ describe('a session table in a small memory', () => {
     };
     const fill = (table: Sessions): Sessions => {
       for (let session = 1; session <= MAX_SESSIONS + 1000; session++) {
-        table.advance(session);
+        table.advance(10 * session);
         table.open(session, 2 ** 32 - session);
         for (let sequence = 1; sequence <= 5; sequence++) {
           const header = { session, key: 2 ** 32 - session, sequence, firstOpen: 1, count: 1 };
@@ -356,6 +356,6 @@ describe('a session table in a small memory', () => {
       table.advance(nowMillis);
       return (table.begin({ ...header, sequence: 1 }) as KeptAnswer).results !== null;
     };
-    assert.deepEqual([999, 1998, 2998].map(hasResultAt), [true, true, false]);
+    assert.deepEqual([9999, 19_998, 29_998].map(hasResultAt), [true, true, false]);
   });
 });

@@ -219,11 +219,14 @@ export const START_MUTANTS: readonly SystemMutant[] = [
     find: 'return isPrivate ?',
     replace: 'return false ?',
   }),
-  mutant('no snapshot follows a skip', 'fatalEntry', 'crashes-for-ever', {
-    file: 'node/worker/snapshots/scheduler.js',
-    find: 'hasSkipped || ',
-    replace: '',
-  }),
+  {
+    ...mutant('no snapshot follows a skip', 'fatalEntry', 'crashes-for-ever', {
+      file: 'node/worker/snapshots/scheduler.js',
+      find: 'hasSkipped || ',
+      replace: '',
+    }),
+    seed: 2,
+  },
   mutant('only the size of the log makes a snapshot due', 'costlyCommands', 'replay-unbounded', {
     file: 'node/worker/snapshots/scheduler.js',
     find: ' >= maxMillis',

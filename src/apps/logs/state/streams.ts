@@ -96,8 +96,8 @@ const NO_PRODUCERS = new Producers();
 const MANY_PRODUCERS = 250_000;
 const LONG_IDLE_MILLIS = 7 * 24 * 3_600_000;
 /**
- * MANY_PRODUCERS suits an ample memory. In a smaller one, all streams together may have one producer for this many bytes.
- * The producers then take about an eighth of the memory.
+ * MANY_PRODUCERS suits an ample memory. In a smaller one, all streams together may have one producer for this many
+ * bytes. The producers then take about an eighth of the memory.
  */
 const MEMORY_BYTES_PER_PRODUCER = 4096;
 /** When that limit is reached, the producers that have been idle this long give way, the first class first. */

@@ -43,8 +43,7 @@ export interface Exchange {
   respond(status: number, headers: ResponseHeaders, body?: Uint8Array | string): void;
   /**
    * Begins a response whose body is written in chunks. `length` is the body's total size in bytes. Only server-sent
-   * events may leave it out. The port
-   * may delay the headers until the first chunk is written.
+   * events may leave it out. The port may delay the headers until the first chunk is written.
    */
   begin(status: number, headers: ResponseHeaders, length?: number): void;
   /**

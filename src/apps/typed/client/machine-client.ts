@@ -5,7 +5,8 @@
  *
  * In this folder, command-sender.ts batches command calls into log entries, outcomes.ts decodes answers, and watches.ts
  * implements watched queries. code-check.ts and checked-queries.ts keep calls from running under other rules than the
- * caller's. routing.ts finds the shard for a call. The other files read events, failed timers, pages of the state and rollback reports.
+ * caller's. routing.ts finds the shard for a call. The other files read events, failed timers, pages of the state and
+ * rollback reports.
  */
 
 import { onAbort } from '../../../base/abort.ts';
@@ -121,8 +122,8 @@ export interface MachineClient<Of extends MachineType> {
   /**
    * One method for each query. It yields the current answer, and then a new answer after each change. A slow reader
    * skips answers, but always gets the latest. The iterator waits while the cluster is unavailable. It throws what the
-   * query throws, or CLOSED. On an embedded node whose code has changed the query, it waits for the deploy of that code,
-   * and throws CODE_DIFFERS if the deploy is refused.
+   * query throws, or CLOSED. On an embedded node whose code has changed the query, it waits for the deploy of that
+   * code, and throws CODE_DIFFERS if the deploy is refused.
    */
   readonly watch: {
     readonly [Name in keyof Of['definition']['queries']]: (

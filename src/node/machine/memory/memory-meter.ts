@@ -92,7 +92,6 @@ export class MemoryMeter {
   readonly #gauge: MemoryGauge;
   readonly #system: typeof SYSTEM;
   /** The heap's limit in bytes without the young generation, which the state cannot use. */
-  /** The limit of this thread's heap. */
   readonly heapBytes = oldGenerationBytes();
   readonly #need: ProcessNeed;
   kind: StateKind = 'single';

@@ -20,13 +20,16 @@ import type { Index } from '../../../core/types.ts';
 import type { Retention } from '../../../wire/objects.ts';
 
 /**
- * A reader that is slower than the writers must not keep old entries for ever. So its hold is ignored once the log after
- * a snapshot has reached the largest of `bytes`, a multiple of the configured retention, and a multiple of the snapshot's
- * size. A reader that is faster than the writers never gets there: while it copies one snapshot and the log up to the
- * next, the log grows by less than it has copied.
+ * A reader that is slower than the writers must not keep old entries for ever. So its hold is ignored once the log
+ * after a snapshot has reached the largest of `bytes`, a multiple of the configured retention, and a multiple of the
+ * snapshot's size. A reader that is faster than the writers never gets there: while it copies one snapshot and the log
+ * up to the next, the log grows by less than it has copied.
  */
 const HOLD_LIMIT = { bytes: 256 * 1024 * 1024, retentions: 8, snapshots: 4 };
-/** The limit for another scribe. A sick scribe must not fill the disks of the healthy ones, and it keeps what it has got. */
+/**
+ * The limit for another scribe. A sick scribe must not fill the disks of the healthy ones, and it keeps what it has
+ * got.
+ */
 const SCRIBE_HOLD_LIMIT = { bytes: 0, retentions: 3, snapshots: 3 / 4 };
 /** At most this many snapshots are kept only because a reader is still reading them. */
 const MAX_HELD = 2;
