@@ -344,7 +344,11 @@ describe('a session table in a small memory', () => {
     const bytes = heapBytes() - before;
     assert.ok(bytes < (64 * MEBIBYTE) / 3, `the table takes ${bytes} bytes`);
     assert.ok(small.size < MAX_SESSIONS, 'the table has reached its limit in bytes');
-    assert.ok(bytesOf(copyOf(small, 0)).equals(bytesOf(copyOf(fill(new Sessions()), 0))));
+    const large = fill(new Sessions());
+    const oldest = MAX_SESSIONS + 1001 - large.size;
+    const isKnown = (session: number): boolean =>
+      small.begin({ session, key: 2 ** 32 - session, sequence: 1, firstOpen: 1, count: 1 }) !== 'expired';
+    assert.deepEqual([small.size, isKnown(oldest - 1), isKnown(oldest)], [large.size, false, true]);
   });
 
   test('keeps the results of a session that is in use', () => {
