@@ -28,6 +28,7 @@ export type {
   EventSchemas,
   Frozen,
   Handler,
+  HandlerOptions,
   Handlers,
   IdempotencyOptions,
   InputOf,

@@ -310,14 +310,11 @@ export class Servers {
     if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
     if (this.hasScribe && status === undefined) return this.#peering.waiter.why ?? 'its scribe is starting again';
     const ofScribe = status === undefined ? null : this.#joining ? this.#joining.whyNotReady(status) : status.notReady;
-    const ofWorker = this.worker && (this.worker.whyNotReady() ?? this.whyCallsWait(this.worker));
+    const ofWorker = this.worker?.whyNotReady() ?? null;
     if (ofWorker === null)
       return ofScribe ?? (status && this.#joining?.whyRolloutWaits(status, this.worker?.summary.clusterView)) ?? null;
     return ofScribe === null || ofScribe === NO_LEADER_HEARD ? ofWorker : `${ofScribe}; the worker says: ${ofWorker}`;
   }
-
-  /** Returns why the application's calls must still wait although the worker is ready. The node is then not ready. */
-  whyCallsWait: (worker: WorkerNode) => string | null = () => null;
 
   /** True if this node has the role of a scribe, even if the scribe has not started yet. */
   get hasScribe(): boolean {

@@ -113,8 +113,8 @@ export class MachineHandle<
     this.#log = log;
     this.#drain = drain;
     const hash = thread.typedCode;
-    const compareWith = (id: string, options: CallOptions) => thread.request('compareCode', id, options);
-    this.codeCheck = hash === undefined ? undefined : new CodeCheck(this, { hash, compareWith });
+    const revisions = (options: CallOptions) => thread.request('ownRevisions', null, options);
+    this.codeCheck = hash === undefined ? undefined : new CodeCheck(this, { hash, revisions });
     const client = machineClient<Of>(this);
     this.commands = client.commands;
     this.queries = client.queries;

@@ -21,8 +21,7 @@ import { encodeError } from './channel/errors.ts';
 import { type Frame, isFrame } from './channel/frames.ts';
 import type { FromThread, ToThread } from './channel/messages.ts';
 import { redirectOutput } from './channel/output.ts';
-import { whyComparing } from './compare-code.ts';
-import { type PortableSource, typedCodeOf } from './machine-source.ts';
+import type { PortableSource } from './machine-source.ts';
 import type { ServedMachine, ShardEvent, ShardNews, ShardWorkerOptions } from './machines/messages.ts';
 import type { Beginning, ThreadData } from './node-thread.ts';
 import { ownCodeRuns, restartsAlone } from './own-code.ts';
@@ -63,7 +62,6 @@ async function start({ source, machines }: Beginning, startMachineThread: () => 
     { log, isClusterWorker, bundle: source?.bundle, machinesOf },
   );
   if (mayDeploy) await ownCodeRuns(servers);
-  if (source !== null && typedCodeOf(source) !== undefined) servers.whyCallsWait = whyComparing;
   return servers;
 }
 

@@ -3,7 +3,6 @@
 import { FAILING_LEADER_TASK } from '../base/alarms/kinds.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
-import { compareCode } from './compare-code.ts';
 
 /** What runs in the thread that executes the calls: the servers of a node, or the worker of one shard. */
 export interface CallTarget {
@@ -44,7 +43,7 @@ export const WORKER_REQUESTS = {
   hasLogs: ({ withWorker }: WorkerContext, _: null) =>
     withWorker(async ({ requiredServices }) => requiredServices.includes('logs')),
 
-  compareCode: ({ withWorker }: WorkerContext, id: string) => withWorker((worker) => compareCode(worker, id)),
+  ownRevisions: ({ withWorker }: WorkerContext, _: null) => withWorker(async (worker) => worker.ownRevisions),
 
   taskFailed: ({ servers }: WorkerContext, cause: string) =>
     servers.worker?.alarms.raise(FAILING_LEADER_TASK, 'a task passed to `whileLeader` has failed', {

@@ -3,12 +3,10 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Routes } from '../../apps/typed/client/routing.ts';
 import type { Receive } from '../../apps/typed/deliveries/options.ts';
-import type { Fingerprints } from '../../apps/typed/format/fingerprints.ts';
 import type { MovedSocket } from '../../net/moved-socket.ts';
 import type { Metric } from '../../net/status/histogram.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import type { CredentialsCopy } from '../../net/tls/credentials.ts';
-import type { Bundle } from '../../node/machine/code.ts';
 import type { WorkerSettings } from '../../node/worker/options.ts';
 import type { EncodedError } from '../channel/errors.ts';
 import type { ChannelMemory } from '../channel/frames.ts';
@@ -83,7 +81,6 @@ export type ToShard =
   | { readonly kind: 'credentials'; readonly credentials: CredentialsCopy }
   | { readonly kind: 'scribes'; readonly scribes: readonly string[] }
   | { readonly kind: 'report'; readonly id: number; readonly name: keyof Reports }
-  | { readonly kind: 'fingerprints'; readonly id: number; readonly result: Fingerprints | { readonly failure: string } }
   /** With `isOrderly`, the worker transfers its leadership first. The calls that the stop ends are told `why`. */
   | { readonly kind: 'stop'; readonly isOrderly: boolean; readonly why: string | undefined };
 
@@ -101,7 +98,6 @@ export type FromShard =
   /** `isHalted` means that the shard waits for an operator on every node, so that restarting this node does not help. */
   | { readonly kind: 'readiness'; readonly notReady: string | null; readonly isHalted: boolean }
   | { readonly kind: 'report'; readonly id: number; readonly result: unknown }
-  | { readonly kind: 'fingerprint'; readonly id: number; readonly bundle: Pick<Bundle, 'hash' | 'text' | 'settings'> }
   | { readonly kind: 'failed'; readonly error: EncodedError };
 
 /** What the application's thread must know of a shard. */

@@ -15,4 +15,4 @@ const isTyped = source.bundle !== undefined && markedVersion(source.bundle.text)
 startThreadEarly(source, isTyped ? 'scriptorium/machine' : null);
 await setImmediate(); // lets the pool hand the new thread its first job, before the loading blocks this thread
 const { runShard } = await loadModule<typeof import('./shard-worker.ts')>(import.meta.url, './shard-worker.js');
-void runShard(isTyped);
+void runShard();

@@ -20,7 +20,6 @@ import type { PortShare } from '../../net/shared-port.ts';
 import { decodeError } from '../channel/errors.ts';
 import { writeOutput } from '../channel/output.ts';
 import { EMPTY_VIEW, type View } from '../channel/view.ts';
-import { sharedFingerprints } from '../compare-code.ts';
 import type { FromShard, Reports, ShardData, ShardEvent, ToShard } from './messages.ts';
 
 /** Bounds of the pause before a new thread. The pause doubles while threads keep failing. */
@@ -161,7 +160,7 @@ export class ShardThread {
       thread.on('message', (message: FromShard) => {
         if (message.kind === 'failed') cause ??= decodeError(message.error);
         else if (message.kind === 'log' || message.kind === 'print') writeOutput(message, unread, this.#log);
-        else this.#receive(message, thread);
+        else this.#receive(message);
         if (message.kind === 'started') resolve();
       }),
     );
@@ -174,7 +173,7 @@ export class ShardThread {
     return { started, exited };
   }
 
-  #receive(message: FromShard, thread: Worker): void {
+  #receive(message: FromShard): void {
     const { label, alarms, tell } = this.#options;
     if (message.kind === 'adopted') this.#forget(message.id);
     else if (message.kind === 'view') this.#show(message.view);
@@ -188,10 +187,7 @@ export class ShardThread {
       const halt = isHalted ? `the shard ${label} is halted, and serves no calls` : null;
       alarms.update(FAILED_SHARD_WORKER, halt, { key: this.#haltKey, cause: notReady });
       announceChange();
-    } else if (message.kind === 'fingerprint')
-      void sharedFingerprints(message.bundle)
-        .catch((error: unknown) => ({ failure: shown(error) }))
-        .then((result) => thread.postMessage({ kind: 'fingerprints', id: message.id, result } satisfies ToShard));
+    }
   }
 
   #show(view: View): void {

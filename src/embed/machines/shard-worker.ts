@@ -6,7 +6,6 @@
  * The thread ends with its worker. It repairs nothing, because the supervisor starts a new thread.
  */
 import { MessageChannel, parentPort, workerData } from 'node:worker_threads';
-import type { Fingerprints } from '../../apps/typed/format/fingerprints.ts';
 import { MACHINE_RUNTIME } from '../../apps/typed/runtime/bundle.ts';
 import { announceChange, nextChange, untilHolds } from '../../base/changes.ts';
 import { systemClock } from '../../base/clock.ts';
@@ -24,7 +23,6 @@ import { Callee } from '../callee.ts';
 import { encodeError } from '../channel/errors.ts';
 import { channelMemoryWith } from '../channel/frames.ts';
 import { redirectOutput } from '../channel/output.ts';
-import { delegateFingerprints, whyComparing } from '../compare-code.ts';
 import { watchServers } from '../watch-servers.ts';
 import { type CallTarget, WORKER_REQUESTS } from '../worker-requests.ts';
 import type { FromShard, Reports, ShardData, ToShard } from './messages.ts';
@@ -38,14 +36,11 @@ const log = redirectOutput(supervisor, data.unread);
 const post = (message: FromShard): void => supervisor.postMessage(message);
 const credentials = data.credentials && Credentials.fromCopy(data.credentials, log);
 const share = new PortShare('worker', addressOf(data.options.host, data.options.port), data);
-/** The requests for fingerprints that the supervisor has yet to answer, by id. */
-const fingerprinting = new Map<number, (result: Fingerprints | { readonly failure: string }) => void>();
 let callee: Callee | null = null;
 let isEnding = false;
 
-export async function runShard(isTyped: boolean): Promise<void> {
+export async function runShard(): Promise<void> {
   knowRuntime('scriptorium/machine', MACHINE_RUNTIME);
-  askSupervisorForFingerprints();
   const { bundle, module, ...machine } = data.source;
   const tls = { credentials, insecure: data.insecure };
   const starting = launchWorker(
@@ -56,7 +51,7 @@ export async function runShard(isTyped: boolean): Promise<void> {
   const worker = await starting;
   if (!(worker instanceof WorkerNode) || isEnding) return;
   void worker.failed.then((cause) => fail(cause, worker));
-  serve(worker, isTyped && data.commandMemory !== undefined);
+  serve(worker);
 }
 
 function receive(message: ToShard, starting: Promise<WorkerNode | null>): void {
@@ -65,7 +60,6 @@ function receive(message: ToShard, starting: Promise<WorkerNode | null>): void {
     post({ kind: 'adopted', id: message.id });
     if (socket !== null) share.pass(socket);
   } else if (message.kind === 'credentials') credentials?.adopt(message.credentials);
-  else if (message.kind === 'fingerprints') fingerprinting.get(message.id)?.(message.result);
   else if (message.kind === 'scribes') void starting.then((worker) => worker?.setScribeAddresses(message.scribes));
   else if (message.kind === 'stop') void starting.then((worker) => end(worker, message.isOrderly, message.why));
   else
@@ -81,28 +75,11 @@ async function reportOf(worker: WorkerNode, name: keyof Reports): Promise<Report
   return workerMetrics(worker.status(), worker.metrics, credentials, null, worker.serviceMetrics());
 }
 
-/** All shards of a machine compare the same two bundles. The supervisor parses each bundle once for all of them. */
-function askSupervisorForFingerprints(): void {
-  let lastId = 0;
-  delegateFingerprints(
-    ({ hash, text, settings }) =>
-      new Promise((resolve, reject) => {
-        const id = ++lastId;
-        fingerprinting.set(id, (result) => {
-          fingerprinting.delete(id);
-          if ('failure' in result) reject(new Error(result.failure));
-          else resolve(result);
-        });
-        post({ kind: 'fingerprint', id, bundle: { hash, text, ...(settings !== undefined && { settings }) } });
-      }),
-  );
-}
-
-function serve(worker: WorkerNode, comparesCode: boolean): void {
+function serve(worker: WorkerNode): void {
   const target: CallTarget = {
     worker,
     started: Promise.resolve(),
-    whyNotReady: () => worker.whyNotReady() ?? (comparesCode ? whyComparing(worker) : null),
+    whyNotReady: () => worker.whyNotReady(),
     until: (holds) => untilHolds(holds, () => isEnding),
   };
   if (data.commandMemory === undefined) post({ kind: 'started', channel: null });

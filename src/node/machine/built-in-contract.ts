@@ -37,6 +37,11 @@ export interface BuiltInEntryContext extends EntryContext {
 
 /** A state machine that may keep out-of-line values. Every `StateMachine` is also a `BuiltInStateMachine`. */
 export interface BuiltInStateMachine extends StateMachine {
+  /**
+   * Says which calls this code takes, and in which revision. The worker only keeps this for the code that it was started
+   * with (`CodeLibrary.ownRevisions`), so that the program around it can compare that code with the running code.
+   */
+  readonly handlerRevisions?: ReadonlyMap<string, number>;
   apply(command: Uint8Array, context: BuiltInEntryContext): Uint8Array | undefined;
   /** Also gets the skipped command, which may be any bytes. A worker of an earlier version passes no command. */
   skipped?(context: EntryContext, command?: Uint8Array): void;

@@ -660,9 +660,10 @@ export class MachineHost {
         notes: this.#crashes.replayFile?.order,
         ...shared,
       });
-      const { refusal, name, canSnapshot, hasDigest, requiredServices } = loaded as LoadOutcome;
+      const { refusal, name, canSnapshot, hasDigest, requiredServices, handlerRevisions } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', judgeFailedLoad(own, refusal));
       forgetFailedLoads(own);
+      if (handlerRevisions !== undefined) this.library.ownRevisions = handlerRevisions;
       this.hasDigest = hasDigest;
       this.#canSnapshot = canSnapshot;
       this.requiredServices = requiredServices;

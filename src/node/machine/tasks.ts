@@ -259,6 +259,7 @@ export interface LoadOutcome {
   readonly canSnapshot: boolean;
   readonly hasDigest: boolean;
   readonly requiredServices: readonly string[];
+  readonly handlerRevisions?: ReadonlyMap<string, number> | undefined;
 }
 
 /** `bytes` holds the results of all batches. `sectionBytes` has the size of each batch's results, or null if none. */

@@ -19,6 +19,7 @@ import { expectTransfers, StagingBuffer, transferListOf } from '../../base/stagi
 import { onAssertionFailure } from '../../core/assert.ts';
 import { nameThread, THREAD_NAMES } from '../../net/status/threads.ts';
 import { receiveBlocks } from './block-feed.ts';
+import type { BuiltInStateMachine } from './built-in-contract.ts';
 import { type MachineRuntime, settingsTextOf } from './code.ts';
 import type { StateMachine, StateMachineFactory } from './contract.ts';
 import { CrashLocation } from './crash-location.ts';
@@ -362,7 +363,7 @@ async function upgradeCode(machine: Runner, task: CodeUpgradeTask): Promise<Load
   return outcomeOf(next);
 }
 
-const outcomeOf = (made: StateMachine | string): LoadOutcome =>
+const outcomeOf = (made: BuiltInStateMachine | string): LoadOutcome =>
   typeof made === 'string'
     ? { refusal: made, name: null, canSnapshot: false, hasDigest: false, requiredServices: [] }
     : {
@@ -371,6 +372,7 @@ const outcomeOf = (made: StateMachine | string): LoadOutcome =>
         canSnapshot: made.snapshot !== undefined,
         hasDigest: made.digest !== undefined,
         requiredServices: made.requiredServices ?? [],
+        handlerRevisions: made.handlerRevisions,
       };
 
 /**

@@ -353,6 +353,15 @@ export class WorkerNode implements LogService {
     return { library: machine.library, running: host.loggedCode, outlook: () => jobs.deploys.outlook() };
   }
 
+  /**
+   * The revisions of the handlers in the code that this worker was started with.
+   * @internal
+   */
+  get ownRevisions(): ReadonlyMap<string, number> {
+    const { machine } = this.#options;
+    return (machine === null || isEngine(machine) ? undefined : machine.library?.ownRevisions) ?? new Map();
+  }
+
   /** @internal */
   serviceMetrics(): readonly Metric[] {
     return this.#current?.jobs?.services.metrics() ?? [];

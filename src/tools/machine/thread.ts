@@ -11,6 +11,7 @@ import { observe } from '../../apps/testing/check/observe.ts';
 import { answerOf } from '../../apps/typed/client/outcomes.ts';
 import { encodeCalls, OUTCOME, TYPED_COMMAND, TYPED_QUERY } from '../../apps/typed/format/calls.ts';
 import type { Machine } from '../../apps/typed/format/definition.ts';
+import { DEFAULT_REVISION } from '../../apps/typed/format/revisions.ts';
 import { TypedMachine } from '../../apps/typed/runtime/machine.ts';
 import { encodeValue } from '../../apps/typed/values/index.ts';
 import { decodeSettings } from '../../base/machine-settings.ts';
@@ -48,8 +49,8 @@ const ownCall = (kind: number) => encodeCalls(kind, [{ name: OWN, key: '', input
 function create(): StateMachine {
   const { definition } = module as Partial<Machine>;
   if (definition === undefined) return module();
-  const commands = { ...definition.commands, [OWN]: { schema: null, run() {} } };
-  const queries = { [OWN]: { schema: null, run: brokenIn } };
+  const commands = { ...definition.commands, [OWN]: { schema: null, run() {}, revision: DEFAULT_REVISION } };
+  const queries = { [OWN]: { schema: null, run: brokenIn, revision: DEFAULT_REVISION } };
   return new TypedMachine({ ...definition, commands, queries }, decodeSettings(workerData.bundle.settings));
 }
 

@@ -40,7 +40,7 @@ function release(step: number): URL {
     file,
     `import { defineMachine } from 'scriptorium/machine';
     export default defineMachine({ name: 'steps', state: () => ({ count: 0 }),
-      commands: (command) => ({ step: command((state) => (state.count += ${step})) }),
+      commands: (command) => ({ step: command((state) => (state.count += ${step}), { revision: ${step} }) }),
       queries: (query) => ({ count: query((state) => state.count) }) });`,
   );
   return pathToFileURL(file);

@@ -19,11 +19,11 @@ import { LONG_DEADLINE as LONG } from './rig.ts';
 const root = temporaryDirectory();
 symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));
 
-function release(name: string, { field = '', amount = '1', more = '' }): URL {
+function release(name: string, { field = '', amount = '1', revision = 1, more = '' }): URL {
   const source = `import { defineMachine } from 'scriptorium/machine'; import * as v from 'valibot';
     export default defineMachine({ name: 'shop', ${more} state: () => ({ stock: 100, visits: 0 }),
       commands: (command) => ({
-        order: command(v.object({ user: v.string()${field} }), (state, input) => (state.stock -= ${amount})),
+        order: command(v.object({ user: v.string()${field} }), (state, input) => (state.stock -= ${amount}), { revision: ${revision} }),
         visit: command((state) => ++state.visits),
       }),
       queries: (query) => ({ stock: query((state) => state.stock) }) });`;
@@ -31,7 +31,7 @@ function release(name: string, { field = '', amount = '1', more = '' }): URL {
   return pathToFileURL(join(root, name));
 }
 
-const withQuantity = { field: ', quantity: v.optional(v.number(), 1)', amount: 'input.quantity' };
+const withQuantity = { field: ', quantity: v.optional(v.number(), 1)', amount: 'input.quantity', revision: 2 };
 const FIRST = release('first.mjs', {});
 const SECOND = release('second.mjs', { ...withQuantity, more: 'version: 2, migrations: { 2: (old) => old },' });
 const FAULTY = release('faulty.mjs', {
@@ -92,12 +92,6 @@ test('the first new copy', async (context) => {
   // This call is made before the node knows which code runs.
   const early = assert.rejects(order(node, { user: 'early' }), { ...NOT_EXECUTED, message: /the node is stopping/ });
 
-  await context.test('is not ready while it compares its code with the running code', async () => {
-    const reasons = new Set<string | null>();
-    while (!reasons.has(null)) reasons.add((await node.status()).notReady);
-    assert.ok(reasons.has('it is comparing its code with the code that the cluster runs'), [...reasons].join('\n'));
-  });
-
   await context.test('becomes ready, and serves what is unchanged', async () => {
     await node.ready(LONG);
     await assertServesUnchanged(node, 99);
@@ -106,7 +100,7 @@ test('the first new copy', async (context) => {
   await context.test('refuses the changed command at its deadline, and names the nodes with the old code', async () => {
     const reason = `the deploy waits for ${peers.slice(1).sort().join(', ')} to be restarted with this code`;
     await untilCode(node, (code) => code.reason === reason);
-    assert.match(await refusalAt(node), new RegExp(`has other rules for it; ${reason}$`));
+    assert.match(await refusalAt(node), new RegExp(`has revision 1 of it, and not 2; ${reason}$`));
     await assert.rejects(node.deployed({ deadlineMillis: 1 }), { code: 'CODE_DIFFERS', message: /to be restarted/ });
   });
 

@@ -18,7 +18,7 @@ const counter = (version: number): string => `import { defineMachine } from 'scr
   export default defineMachine({
     name: 'counter', version: ${version}, state: () => ({ count: 0 }),
     ${version === 1 ? '' : 'migrations: { 2: (old) => old },'}
-    commands: (command) => ({ add: command((state) => (state.count += ${version})) }),
+    commands: (command) => ({ add: command((state) => (state.count += ${version}), { revision: ${version} }) }),
     queries: (query) => ({ count: query((state) => state.count) }),
   });`;
 

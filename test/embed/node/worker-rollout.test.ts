@@ -21,7 +21,7 @@ function release(price: number): { module: URL } {
     path,
     `import { defineMachine } from 'scriptorium/machine';
     export default defineMachine({ name: 'shop', state: () => ({ visits: 0 }),
-      commands: (command) => ({ buy: command(() => ${price}), visit: command((state) => ++state.visits) }) });`,
+      commands: (command) => ({ buy: command(() => ${price}, { revision: ${price} }), visit: command((state) => ++state.visits) }) });`,
   );
   return { module: pathToFileURL(path) };
 }
@@ -45,7 +45,7 @@ test("a changed call on a program's own worker waits for the deploy, and an unch
   await using stopped = await start(1, 2);
   const { commands } = machineClient(stopped);
   assert.equal(await commands.visit!(undefined, LONG), 1);
-  const refusal = { code: 'CODE_DIFFERS', outcome: 'not-executed', message: /has other rules for it/ };
+  const refusal = { code: 'CODE_DIFFERS', outcome: 'not-executed', message: /has revision 1 of it/ };
   const refused = assert.rejects(commands.buy!(undefined, LONG), refusal);
   assert.equal(await commands.visit!(undefined, LONG), 2);
   await stopped.stop();

@@ -3,8 +3,6 @@
  * and the new code. The caller is a client with the check of an embedded node, because a node's thread is not simulated.
  */
 import { pathToFileURL } from 'node:url';
-import { codeIdOf } from '../../../src/apps/typed/format/calls.ts';
-import { fingerprintsOf } from '../../../src/apps/typed/release/fingerprints.ts';
 import type { MachineType } from '../../../src/machine.ts';
 import { hashOf } from '../../../src/node/machine/code.ts';
 import { demand } from '../violation.ts';
@@ -24,9 +22,9 @@ const sourceOf = (release: number): string => `const { defineMachine } = require
     name: 'shop', state: () => ({ count: 0, prices: 0 }),
     commands: (command) => ({
       count: command(any, (state) => ++state.count),
-      price: command(any, (state) => ++state.prices && ${release}),
+      price: command(any, (state) => ++state.prices && ${release}, { revision: ${release} }),
     }),
-    queries: (query) => ({ offer: query(() => ${release}), prices: query((state) => state.prices) }),
+    queries: (query) => ({ offer: query(() => ${release}, { revision: ${release} }), prices: query((state) => state.prices) }),
   });`;
 
 export async function rollouts(world: World): Promise<void> {
@@ -43,10 +41,7 @@ export async function rollouts(world: World): Promise<void> {
   const client = await cluster.connect(user);
   const codeCheck = new CodeCheck(client, {
     hash: hashOfRelease(2),
-    async compareWith(id) {
-      demand(id === codeIdOf(hashOfRelease(1)), 'other-rules', () => `the caller compares its code with ${id}`);
-      return { own: fingerprintsOf({ text: sourceOf(2) }), running: fingerprintsOf({ text: sourceOf(1) }) };
-    },
+    revisions: async () => new Map(Object.entries({ 'command count': 1, 'command price': 2, 'query offer': 2 })),
   });
   const { commands, queries } = machineClient<MachineType>(Object.assign(client, { codeCheck }));
 

@@ -9,8 +9,8 @@
  * - If it is the caller's own code, every call may run.
  * - If it has replaced the caller's code, the caller is an old one, and every call may run too. New code is written with
  *   its old callers in mind, and its schemas refuse what it no longer accepts.
- * - Otherwise only the unchanged commands and queries may run (../release/fingerprints.ts). The others wait for the
- *   deploy, and are refused with CODE_DIFFERS if it does not come in time.
+ * - Otherwise the running rules answer, as with any service. But a call whose handler the running code lacks, or has in
+ *   another `revision`, waits for the deploy. It is refused with CODE_DIFFERS if the deploy does not come in time.
  *
  * A deploy may come between the decision and the call. So each call names the code that it was decided for, and the
  * machine runs it only under that code (../runtime/code-history.ts). Otherwise the client decides anew.
@@ -24,7 +24,7 @@ import { type Outcome, ScriptoriumError } from '../../../base/errors.ts';
 import { type Call, Calls } from '../../../node/client/calls.ts';
 import { type CallOptions, DEFAULT_DEADLINE_MILLIS, type LogService } from '../../../node/client/log-service.ts';
 import { codeIdOf, type MachineDescription, RUNTIME_WITH_ANNOTATIONS } from '../format/calls.ts';
-import { type Comparison, fingerprintOf, type HandlerKind } from '../format/fingerprints.ts';
+import { DEFAULT_REVISION, type HandlerKind, handlerKey, type Revisions } from '../format/revisions.ts';
 import { runtimeOf } from './old-runtime.ts';
 import { describeMachine } from './outcomes.ts';
 
@@ -34,8 +34,7 @@ const POLL_MILLIS = 1000;
 /** The code of the caller. */
 export interface OwnCode {
   readonly hash: string;
-  /** Compares the caller's code with the running code, whose id is given. Resolves with null if it no longer runs. */
-  compareWith(id: string, options: CallOptions): Promise<Comparison | null>;
+  revisions(options: CallOptions): Promise<Revisions>;
 }
 
 /** How far the deploy of the caller's code has come. */
@@ -141,7 +140,7 @@ export class CodeCheck {
     return new ScriptoriumError('CODE_DIFFERS', message, { outcome });
   }
 
-  /** Takes note of the deploy's progress. If other code runs, begins the comparison before a call needs it. */
+  /** Takes note of the deploy's progress. If other code runs, makes the decision before a call needs it. */
   progressed(progress: DeployProgress): void {
     const isOtherCode = progress.running !== this.#progress?.running;
     this.#progress = progress;
@@ -162,7 +161,7 @@ export class CodeCheck {
     const number = ++this.#asked;
     const description = await describeMachine(this.#service, options);
     const decision = await this.#decisionFor(description, optionsUntil(deadlineAt, options));
-    if (decision === null || number <= this.#outdated) return;
+    if (number <= this.#outdated) return;
     this.#outdated = number;
     if (!this.#isLast(decision)) this.#last = decision;
     this.#isCurrent = true;
@@ -178,7 +177,7 @@ export class CodeCheck {
     return this.#last?.runtime === runtime && this.#last.running === running;
   }
 
-  async #decisionFor(description: MachineDescription, options: CallOptions): Promise<Decision | null> {
+  async #decisionFor(description: MachineDescription, options: CallOptions): Promise<Decision> {
     const runtime = runtimeOf(description);
     if (this.#own === null) return { runtime, running: null, annotation: undefined, whyHeld: null };
     const own = codeIdOf(this.#own.hash);
@@ -188,15 +187,16 @@ export class CodeCheck {
     const running = codes.at(-1) ?? own;
     const annotation = runtime >= RUNTIME_WITH_ANNOTATIONS ? running : undefined;
     if (running === own || codes.includes(own)) return { runtime, running, annotation, whyHeld: null };
-    if (this.#isLast({ runtime, running })) return this.#last;
-    const comparison = await this.#own.compareWith(running, options);
-    if (comparison === null) return null;
+    const revisions = await this.#own.revisions(options);
     const names = { command: new Set(description.commands), query: new Set(description.queries) };
     const whyHeld = (kind: HandlerKind, name: string): string | null => {
-      const wanted = fingerprintOf(comparison.own, kind, name);
-      // If the caller's own code lacks the handler (`wanted` is null), the caller expects no particular rules of it.
-      if (wanted === null || wanted === fingerprintOf(comparison.running, kind, name)) return null;
-      const problem = names[kind].has(name) ? 'has other rules for it' : 'lacks it';
+      const wanted = revisions.get(handlerKey(kind, name));
+      const found = names[kind].has(name)
+        ? (description.revisions?.get(handlerKey(kind, name)) ?? DEFAULT_REVISION)
+        : null;
+      // If the caller's own code lacks the handler, the caller expects no particular rules of it.
+      if (wanted === undefined || wanted === found) return null;
+      const problem = found === null ? 'lacks it' : `has revision ${found} of it, and not ${wanted}`;
       return `this node has the code ${own.slice(0, 6)}, and the running code ${running.slice(0, 6)} ${problem}`;
     };
     return { runtime, running, annotation, whyHeld };

@@ -5,7 +5,7 @@
  * No call is sent until the client knows which code runs (code-check.ts). There are three reasons:
  * - A byte-level state machine could mistake the entry for one of its own commands.
  * - An old version of the typed runtime cannot read annotations (old-runtime.ts).
- * - The running code may have other rules for a command than the caller's own code. Such a call is *parked* until the
+ * - The running code may lack a command, or have it in another revision than the caller's code. Such a call is *parked* until the
  *   deploy, and does not hold up the calls of unchanged commands.
  *
  * If other code has taken over since the client last asked, an entry comes back unexecuted. The client then *holds* all

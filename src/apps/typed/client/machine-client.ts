@@ -96,7 +96,7 @@ export interface MachineClient<Of extends MachineType> {
    * Rejects with:
    * - a `Refusal`;
    * - INVALID_INPUT, with `issues`, also for a field that the running schema would drop;
-   * - CODE_DIFFERS on an embedded node whose code has changed the command, if that code is not deployed in time;
+   * - CODE_DIFFERS on an embedded node whose code has added or revised the command, if that code is not deployed in time;
    * - COMMAND_FAILED if the handler throws, which changes nothing;
    * - BAD_OPTION for an unknown name, an idempotency key that was used for another call, or a machine that is not
    *   typed;

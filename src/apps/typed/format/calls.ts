@@ -38,6 +38,7 @@ import { ByteReader } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
 import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 import type { ShardKey } from './definition.ts';
+import type { Revisions } from './revisions.ts';
 
 /** Commands and queries whose kind is below this number are passed on to the machine's named logs. */
 export const FIRST_TYPED_KIND = 200;
@@ -178,6 +179,8 @@ export interface MachineDescription {
   readonly queries: readonly string[];
   /** The `shardKeys` of the definition, by the name of the command or query. Absent if it has none. */
   readonly shardKeys?: ReadonlyMap<string, ShardKey>;
+  /** The handlers whose revision is not the default. Absent if there are none. */
+  readonly revisions?: Revisions;
 }
 
 /** Returns how many bytes a call takes in a command or query. */

@@ -121,12 +121,28 @@ export interface CommandContext<
   emit<Log extends keyof Events & string>(log: Log, event: EventOf<Events[Log]>): void;
 }
 
+/**
+ * The last argument of `command` and `query`.
+ * @example const options = { revision: 2 };
+ */
+export interface HandlerOptions {
+  /**
+   * Raise this whole number when callers of the new handler must not be answered by the old one, for example because the
+   * result has a new field. During a rolling deploy, a restarted node then holds its calls of this handler back until
+   * its own code runs. Otherwise the running rules answer them.
+   * @defaultValue 1
+   */
+  readonly revision?: number;
+}
+
 /** A command or query. `Input` is what a caller passes, and `Result` what it gets. */
 export interface Handler<Input = unknown, Result = unknown> {
   /** The schema of the input; null if the handler takes no input. */
   readonly schema: StandardSchemaV1 | null;
   /** The user's function that implements the command or query. */
   readonly run: (state: never, input: never, context: never) => unknown;
+  /** See `HandlerOptions.revision`. */
+  readonly revision: number;
   /** Carries the input and result types for the compiler. It is never set at run time. */
   readonly types?: { readonly input: Input; readonly result: Result };
 }
@@ -157,9 +173,11 @@ export interface CommandBuilder<
       input: StandardSchemaV1.InferOutput<Schema>,
       context: CommandContext<Timers, Events, Settings>,
     ) => Synchronous<Result>,
+    options?: HandlerOptions,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
   <Result>(
     run: (state: State, input: undefined, context: CommandContext<Timers, Events, Settings>) => Synchronous<Result>,
+    options?: HandlerOptions,
   ): Handler<undefined, Result>;
 }
 
@@ -172,9 +190,11 @@ export interface QueryBuilder<State, Settings = unknown> {
       input: StandardSchemaV1.InferOutput<Schema>,
       context: SettingsContext<Settings>,
     ) => Synchronous<Result>,
+    options?: HandlerOptions,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
   <Result>(
     run: (state: State, input: undefined, context: SettingsContext<Settings>) => Synchronous<Result>,
+    options?: HandlerOptions,
   ): Handler<undefined, Result>;
 }
 

@@ -14,7 +14,7 @@ import * as codec from '../../../wire/codec.ts';
 import { type Call, codeIdOf, OUTCOME } from '../format/calls.ts';
 import { outcomeOf } from './outcomes.ts';
 
-/** Older code is forgotten. Its callers count as new, so only their unchanged commands and queries are served. */
+/** Older code is forgotten. Its callers count as new, so they are served only by handlers of the same revision. */
 const MAX_CODES = 32;
 const CODE_ID = /^[0-9a-f]+$/;
 

@@ -21,6 +21,7 @@ import type {
   SettingsSchema,
   ShardKey,
 } from '../format/definition.ts';
+import { DEFAULT_REVISION } from '../format/revisions.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { IDEMPOTENCY_RANGES } from '../keys/options.ts';
 import { loadedVersion } from './bundle.ts';
@@ -208,7 +209,13 @@ function handlersOf(make: unknown, section: string, builder: string): Handlers {
     const path = `${section}.${name}`;
     if (!CALL_NAME.test(name)) refuse(`${path}: a name must be 1 to 200 ASCII characters without spaces`);
     if (name === 'then') refuse(`${path}: \`await\` would mistake the client for a promise; choose another name`);
-    const parts = built.get(token) ?? refuse(`${path} must be made by the builder, as in ${name}: ${example}`);
+    const given = built.get(token) ?? refuse(`${path} must be made by the builder, as in ${name}: ${example}`);
+    const hasOptions = given.length > 1 && typeof given.at(-1) === 'object' && !isSchema(given.at(-1));
+    const parts = hasOptions ? given.slice(0, -1) : given;
+    const { revision = DEFAULT_REVISION } = fieldsOf(hasOptions ? given.at(-1) : {}, `the last argument of ${path}`, [
+      'revision',
+    ]);
+    checkInteger(revision, `the revision of ${path}`, MAX_VERSION);
     const run = parts.at(-1);
     checkFunction(run, `the handler of ${path}`, example);
     if (parts.length > 2 || (parts.length === 2 && !isSchema(parts[0])))
@@ -217,7 +224,7 @@ function handlersOf(make: unknown, section: string, builder: string): Handlers {
     const schema = parts.length === 2 ? (parts[0] as Handler['schema']) : null;
     if (schema !== null && 'async' in schema && schema.async === true)
       refuse(`the schema of ${path} is async; a state machine cannot wait, so make such checks before the call`);
-    handlers[name] = { schema, run };
+    handlers[name] = { schema, run, revision };
   }
   return Object.freeze(handlers);
 }

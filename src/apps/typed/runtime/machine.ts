@@ -58,6 +58,7 @@ import {
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import type { Probe } from '../format/probes.ts';
+import { type Revisions, revisionsOf } from '../format/revisions.ts';
 import type { ApprovedPlan } from '../format/rollback.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
 import type { StateRequest } from '../format/state.ts';
@@ -87,6 +88,7 @@ const SETTINGS = {
 export class TypedMachine implements BuiltInStateMachine {
   readonly name: string;
   readonly requiredServices = ['logs', 'queries', 'timers', 'commands', 'rollback', 'expiry', 'telemetry', 'placement'];
+  readonly handlerRevisions: Revisions;
   readonly #definition: ConfiguredDefinition;
   readonly #counts: CallCounts;
   #parts!: Parts;
@@ -106,6 +108,7 @@ export class TypedMachine implements BuiltInStateMachine {
     );
     const definition = configured(checked, settings);
     this.name = definition.name;
+    this.handlerRevisions = revisionsOf(definition);
     this.#definition = definition;
     this.#counts = new CallCounts(definition);
     this.#begin(loadedVersion());

@@ -7,6 +7,7 @@
 import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { Handler } from '../format/definition.ts';
+import { DEFAULT_REVISION, revisionsOf } from '../format/revisions.ts';
 import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { decodeValue } from '../values/index.ts';
 import { timerHandler, unknownName } from './commands.ts';
@@ -104,6 +105,7 @@ export function describe(
   { name, version, commands, queries, shardKeys }: ConfiguredDefinition,
   { runtime, codes }: Parts,
 ): CallOutcome {
+  const declared = [...revisionsOf({ commands, queries })].filter(([, revision]) => revision !== DEFAULT_REVISION);
   const description: MachineDescription = {
     name,
     version,
@@ -113,6 +115,7 @@ export function describe(
     commands: Object.keys(commands),
     queries: Object.keys(queries),
     ...(shardKeys !== null && { shardKeys }),
+    ...(declared.length > 0 && { revisions: new Map(declared) }),
   };
   return outcomeOf(OUTCOME.returned, description);
 }

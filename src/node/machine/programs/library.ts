@@ -63,6 +63,8 @@ export const codeInPlaceOf = (code: MachineCode, index: Index, standIns: readonl
 export class CodeLibrary {
   /** The code that the worker was started with. */
   readonly own: MachineCode;
+  /** The `handlerRevisions` of that code. They are known once a thread has loaded it. */
+  ownRevisions: ReadonlyMap<string, number> = new Map();
   /** The URL of the module that the worker was started with. */
   readonly home: URL;
   /** Fetches a bundle from the scribes; the worker sets this. Rejects with CODE_MISSING if no trusted copy exists. */

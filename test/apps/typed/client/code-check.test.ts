@@ -7,17 +7,19 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { z } from 'zod';
 import { CodeCheck } from '../../../../src/apps/typed/client/code-check.ts';
-import { codeIdOf } from '../../../../src/apps/typed/format/calls.ts';
-import type { Fingerprints } from '../../../../src/apps/typed/format/fingerprints.ts';
+import { revisionsOf } from '../../../../src/apps/typed/format/revisions.ts';
 import { MACHINE_RUNTIME } from '../../../../src/apps/typed/runtime/bundle.ts';
 import { queriesService } from '../../../../src/apps/typed/server/services.ts';
 import { ScriptoriumError } from '../../../../src/base/errors.ts';
-import { defineMachine, machineClient } from '../../../../src/machine.ts';
+import { defineMachine, type Handler, machineClient } from '../../../../src/machine.ts';
 import type { LogService } from '../../../../src/node/client/log-service.ts';
 import type { BuiltInStateMachine } from '../../../../src/node/machine/built-in-contract.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
 
-/** In release N, `price` and `offer` have N in their rules. `note` and `notes` never change. */
+/**
+ * In release N, `price` and `offer` have N in their rules and as their revision. `greet` has N only in its rules, and `ship`
+ * is new in release 2. `note` and `notes` never change.
+ */
 const shopOf = (release: number, version = 1) =>
   defineMachine({
     name: 'shop',
@@ -25,29 +27,18 @@ const shopOf = (release: number, version = 1) =>
     ...(version > 1 && { migrations: { 2: (old: { notes: string[] }) => old } }),
     state: () => ({ notes: [] as string[] }),
     commands: (command) => ({
+      greet: command(() => release),
+      ...((release > 1 && { ship: command(() => release) }) as { ship: Handler<undefined, number> }),
       note: command(z.string(), ({ notes }, note) => notes.push(note)),
-      price: command(z.string(), ({ notes }, note) => notes.push(note) && release),
+      price: command(z.string(), ({ notes }, note) => notes.push(note) && release, { revision: release }),
     }),
-    queries: (query) => ({ notes: query(({ notes }) => notes.join(' ')), offer: query(() => release) }),
+    queries: (query) => ({
+      notes: query(({ notes }) => notes.join(' ')),
+      offer: query(() => release, { revision: release }),
+    }),
   });
 
 const hashOf = (release: number): string => String(release).repeat(32);
-const fingerprintsOf = (release: string): Fingerprints => ({
-  command: {
-    named: new Map([
-      ['note', 'same'],
-      ['price', release],
-    ]),
-    others: null,
-  },
-  query: {
-    named: new Map([
-      ['notes', 'same'],
-      ['offer', release],
-    ]),
-    others: null,
-  },
-});
 const LONG = { deadlineMillis: 60_000 };
 const NOT_EXECUTED = { code: 'CODE_DIFFERS', outcome: 'not-executed' };
 
@@ -107,9 +98,9 @@ async function cluster(first: number, firstRuntime = 5) {
     callerOf(release: number) {
       const codeCheck = new CodeCheck(service as LogService, {
         hash: hashOf(release),
-        async compareWith(id) {
+        async revisions() {
           network.comparisons++;
-          return { own: fingerprintsOf(codeIdOf(hashOf(release))), running: fingerprintsOf(id) };
+          return revisionsOf(shopOf(release).definition);
         },
       });
       const tell = (state: 'running' | 'waiting' | 'refused', reason: string | null = null) =>
@@ -134,6 +125,25 @@ test('changed calls wait for the deploy and keep their order, while unchanged ca
   assert.equal(await queries.notes(), 'unchanged a b c');
 });
 
+test('the running rules answer a handler that was edited without a new revision, and a new handler waits', async () => {
+  const { callerOf, deploy } = await cluster(1);
+  const { commands, tell } = callerOf(2);
+  assert.equal(await commands.greet(), 1);
+  tell('refused');
+  await assert.rejects(commands.ship(), { ...NOT_EXECUTED, message: /111111 lacks it/ });
+  await assert.rejects(Reflect.get(commands, 'shp')(), ({ code }) => code !== 'CODE_DIFFERS');
+  await deploy(2);
+  tell('running');
+  assert.deepEqual([await commands.greet(), await commands.ship()], [2, 2]);
+});
+
+test('a revision is a whole number, and the only option of a handler', () => {
+  const define = (options: object) => () =>
+    defineMachine({ name: 'shop', state: () => ({}), commands: (command) => ({ a: command(() => 1, options) }) });
+  assert.throws(define({ revision: '2' }), /the revision of commands\.a must be/);
+  assert.throws(define({ revison: 2 }), /commands\.a has no field `revison`/);
+});
+
 test('a waiting call notices the deploy even if its node does not report it', async () => {
   const { callerOf, deploy } = await cluster(1);
   const waiting = callerOf(2).commands.price('a', LONG);
@@ -149,7 +159,7 @@ test('a changed call is refused as not executed, with the reason,', async (conte
 
   await context.test('at its deadline', async () => {
     const message =
-      /the command price was not executed, because .* 111111 has other rules for it; the deploy waits for b:1$/;
+      /the command price was not executed, because .* 111111 has revision 1 of it, and not 2; the deploy waits for b:1$/;
     await codeCheck.decide(LONG);
     await assert.rejects(commands.price('late', { deadlineMillis: 20 }), { ...NOT_EXECUTED, message });
     await assert.rejects(queries.offer(undefined, { deadlineMillis: 20 }), NOT_EXECUTED);
