@@ -35,8 +35,8 @@ async function threeValues(context: TestContext, batchAt = outOfLineValueAt) {
   const scanner = new BulkScanner({
     entries: new JournalStore(journal, 0),
     files,
-    reached: () => 3,
-    has: () => true,
+    committedOnDisk: () => 3,
+    isDurable: () => true,
     wants: () => true,
   });
   /** The data blobs that a restart finds without the log. */
@@ -111,7 +111,7 @@ test('out-of-line values stay readable when compaction moves their batches, also
 
   // After a restart, the scan finds the new places. The old segment is then no longer needed.
   const reopened = await BlobFiles.open(directory, IDENTITY.clusterId);
-  const facts = { reached: () => 3, has: () => true, wants: () => true };
+  const facts = { committedOnDisk: () => 3, isDurable: () => true, wants: () => true };
   const rescanner = new BulkScanner({ entries: new JournalStore(journal, 0), files: reopened, ...facts });
   await rescanner.scan();
   await rescanner.sweep();

@@ -1,8 +1,17 @@
 /**
- * Finds the deliveries that a shard has begun, but that its leader's option `receives` does not list. Only the leader
- * delivers, so their events would wait unnoticed. The leader cannot know whether the item was forgotten or removed on
- * purpose. So such a delivery is stuck, at an obstacle that stands for its end. A leader that has the item removes the
- * obstacle and goes on. An operator's skip ends the delivery.
+ * Notices a delivery that has run before, but that the option `receives` no longer lists.
+ *
+ * Only the leader delivers events, and only for the items in its own `receives`. If an item is missing there, nobody
+ * delivers that item's events, and nothing would say so. The user may have removed the item on purpose, or may have
+ * started one node with an old configuration. The leader cannot tell which, so it leaves the decision to an operator.
+ *
+ * It does so by recording the delivery as stuck, which raises the same alarm as a command that fails. There are two ways
+ * on from there:
+ * - A leader that has the item takes over. It clears the record, and delivers from the cursor on.
+ * - The operator runs `deliveries skip`. That ends the delivery, and the alarm with it.
+ *
+ * A skip moves the cursor to the place at which the delivery is stuck. So the place that is recorded here is the cursor
+ * itself with the mark "ended" (`endedAt` in format.ts), and a skip needs no rule of its own for this case.
  */
 import type { LogService } from '../../../node/client/log-service.ts';
 import { readCursors } from './client.ts';
@@ -24,7 +33,10 @@ export interface EndedDelivery {
   readonly cursor: Place;
 }
 
-/** Marks each unlisted delivery as stuck, unless it was ended. Resolves with the unlisted deliveries of both kinds. */
+/**
+ * Records each delivery that `receives` does not list as stuck, unless an operator has already ended it. Resolves with
+ * the deliveries that are stuck for that reason, and with those that were ended.
+ */
 export async function markUnlisted(
   client: LogService,
   receives: readonly Receive[],

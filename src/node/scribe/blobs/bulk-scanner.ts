@@ -33,9 +33,9 @@ export interface ScannerOptions {
   readonly entries: JournalStore;
   readonly files: BlobFiles;
   /** The last entry that is both on this disk and known to be committed. */
-  reached(): Index;
+  committedOnDisk(): Index;
   /** True if this entry is durable in the log, or has already been dropped from the start of the log. */
-  has(entry: EntryId): boolean;
+  isDurable(entry: EntryId): boolean;
   /** True if this scribe should store the data blob with this id. */
   wants(dataBlob: number): boolean;
 }
@@ -85,7 +85,7 @@ export class BulkScanner {
   }
 
   /** Scans up to the committed entry `through`. Rejects with an error of the journal or of the file system. */
-  async scan(through = this.#options.reached()): Promise<void> {
+  async scan(through = this.#options.committedOnDisk()): Promise<void> {
     if (this.#next(this.scanned, through) !== undefined) await this.#turn.run(1, () => this.#scan(through));
     this.scanned = Math.max(this.scanned, through);
   }
@@ -95,7 +95,7 @@ export class BulkScanner {
    * scribe may not know it yet. Rejects with BEYOND_TAIL if the entry does not arrive within LAG_MILLIS.
    */
   async reach(entry: EntryId): Promise<void> {
-    if (!(await this.until(() => this.#options.has(entry))))
+    if (!(await this.until(() => this.#options.isDurable(entry))))
       throw new ScriptoriumError('BEYOND_TAIL', `this scribe does not have entry ${entry.index} yet`);
     await this.scan(entry.index);
   }

@@ -50,7 +50,7 @@ export interface DataBlobRetentionOptions {
   /** Throws if this scribe must store nothing, because it is stopping or is not a member of the cluster. */
   checkMember(): void;
   /** The index up to which the log on this disk is durable and known to be committed. */
-  reached(): number;
+  committedOnDisk(): number;
   /** Data blobs up to this id are cold, according to the newest configuration that this scribe knows of. */
   coldThrough(): number;
   /** Like `coldThrough`, but according to the newest configuration in this disk's own log. */
@@ -313,7 +313,8 @@ export class DataBlobRetention {
     if (this.#waiting.newest !== null) this.#pruneLater();
     const catalog = this.#newest;
     assert(catalog.index >= this.files.catalog.index, 'the catalog on the disk is never replaced by an older one');
-    const mustWait = catalog !== this.files.catalog && (this.#isHeld || this.#options.reached() < catalog.index);
+    const mustWait =
+      catalog !== this.files.catalog && (this.#isHeld || this.#options.committedOnDisk() < catalog.index);
     if (mustWait && !this.isFull && (await this.#options.headroomBytes()) >= 0) {
       this.#pruneLater();
       return;

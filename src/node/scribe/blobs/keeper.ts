@@ -40,7 +40,7 @@ export interface KeeperOptions {
   /** Throws if this scribe must store nothing, because it is stopping or is not a member of the cluster. */
   checkMember(): void;
   /** False if the snapshot contradicts the log, or is older than the start of the log. */
-  takes(snapshot: Snapshot): boolean;
+  acceptsSnapshot(snapshot: Snapshot): boolean;
   /** False if an object or a chunk of this size cannot fit on the disk. */
   hasSpaceFor(bytes: number): boolean;
   /** Measures how many bytes data blobs may still take. Negative if the journal is short of space. */
@@ -327,7 +327,7 @@ export class BlobKeeper {
   }
 
   #check(snapshot: Snapshot | null): void {
-    if (snapshot === null || this.#options.takes(snapshot)) return;
+    if (snapshot === null || this.#options.acceptsSnapshot(snapshot)) return;
     throw new ScriptoriumError(
       'SNAPSHOT_REFUSED',
       'the snapshot contradicts the log of this scribe, or is older than the start of that log',

@@ -13,8 +13,8 @@ import { type JournalStore, reaches } from '../log-store.ts';
 import type { BlobStoreOptions } from './store.ts';
 
 /**
- * Returns the facts; see `BlobStoreOptions` for the meaning of each. `own` is the storage uuid of this scribe, and
- * `addressesIn` returns the addresses at which the other members of a configuration answer.
+ * @param own - The storage uuid of this scribe.
+ * @param addressesIn - Returns the addresses at which the other members of a configuration answer.
  */
 export function factsOfLog(
   driver: ScribeDriver,
@@ -25,22 +25,31 @@ export function factsOfLog(
   /** The newest configuration that this scribe knows of. It may not be in this scribe's log yet. */
   const newest = () => driver.configurations.peers.configuration;
   return {
+    /** The index of the last entry that was dropped from the start of the log; 0 if none was. */
     logStart: () => store.state().logStart.index,
+    /** The index of the last entry of the log. */
     tail: () => driver.core.tail.index,
-    reached: () => {
+    /** The last index that is both durable on this disk and known to be committed. */
+    committedOnDisk: () => {
       const { commit, durableTail } = driver.core;
       return Math.min(commit.index, durableTail.index);
     },
-    takes: (snapshot: Snapshot) => driver.core.takes(snapshot),
-    has: (entry: EntryId) => {
+    /** False if the snapshot contradicts the log, or ends before the start of the log. */
+    acceptsSnapshot: (snapshot: Snapshot) => driver.core.takes(snapshot),
+    /** Whether this very entry is durable in the log, or has already been dropped from its start. */
+    isDurable: (entry: EntryId) => {
       const log = store.state();
       return entry.index <= log.logStart.index || (entry.index <= driver.core.durableTail.index && reaches(log, entry));
     },
+    /** The data blobs up to this id are cold: the archive has them, so the scribes may delete them. */
     coldThrough: () => newest().coldThrough ?? 0,
+    /** Like `coldThrough`, but by the newest configuration in this disk's own log. */
     loggedColdThrough: () => driver.configurations.configuration.configuration.coldThrough ?? 0,
     hasTiering: () => newest().archive?.tiering === true,
+    /** The addresses of the other scribes; null while this scribe must store nothing. */
     peers: () => (driver.core.mayStore ? addressesIn(newest()) : null),
-    enough: () => {
+    /** How many other scribes must answer a repair, so that a blob on a quorum cannot be overlooked. */
+    answersNeeded: () => {
       const others = membersOf(newest()).filter((member) => member.storageUuid !== own);
       return Math.max(1, others.length - storageOf(newest()).quorum + 1);
     },

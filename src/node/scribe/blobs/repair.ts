@@ -90,14 +90,14 @@ function rotated<Item>(items: readonly Item[]): readonly Item[] {
   return [...items.slice(first), ...items.slice(0, first)];
 }
 
-export interface RepairOptions extends Pick<KeeperOptions, 'takes'> {
+export interface RepairOptions extends Pick<KeeperOptions, 'acceptsSnapshot'> {
   readonly access: Access;
   readonly log: Logger;
   readonly alarms: Alarms;
   /** The addresses of the other scribes; null while this scribe's membership state forbids it to store anything. */
   peers(): readonly string[] | null;
   /** How many other scribes must answer, so that they and this scribe include at least one member of every quorum. */
-  enough(): number;
+  answersNeeded(): number;
   /** True while this scribe is catching up to become a voter. Then no fetch of a data blob has a rate limit. */
   isJoining(): boolean;
   /** The index of the last entry that was dropped from the start of the log; 0 if none was. */
@@ -194,11 +194,11 @@ export class BlobRepair {
     const { files, labels, keeper, options } = this.#store;
     const errors: unknown[] = [];
     const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
-    const enough = options.enough();
+    const enough = options.answersNeeded();
     const [described, { answers }] = await Promise.all([listObjects(links, enough), listDataBlobs(links, enough)]);
     const listed = described.answers
       .flatMap((list) => list.objects)
-      .filter(({ verified }) => verified === null || options.takes(verified.snapshot));
+      .filter(({ verified }) => verified === null || options.acceptsSnapshot(verified.snapshot));
     for (const { id, verified } of listed)
       if (verified !== null && labels.find(id) !== undefined)
         await attempt(keeper.markVerified(id, verified.verification));

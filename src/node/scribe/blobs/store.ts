@@ -45,7 +45,7 @@ export interface BlobStoreOptions
   extends RepairOptions,
     Omit<DataBlobRetentionOptions, 'files' | 'checkMember'>,
     Omit<KeeperOptions, 'checkMember'>,
-    Pick<ScannerOptions, 'entries' | 'has'> {
+    Pick<ScannerOptions, 'entries' | 'isDurable'> {
   readonly holds: Holds;
   /** The read server of the disk; null if the addon serves none of this scribe's links. */
   readonly readServer: ReadServer | null;

@@ -5,6 +5,20 @@
  * restorable. Retention deletes only what the base makes unnecessary: older snapshots, the chunks that only those
  * name, the log up to the base, and the data blobs that were dead at the base. Bundles are never deleted, because a
  * later deploy may return to any of them.
+ *
+ * Chunks are the hard part, because a snapshot does not upload the chunks that it shares with the snapshot before it, its
+ * *parent*. Usually the snapshots form one line. A later snapshot then reaches an old chunk only through the base, so
+ * the chunks that the base does not name can go:
+ *
+ *     S10 <- S20 (base) <- S30        S10 has the chunks a and b. S20 names only a. So b is deleted.
+ *
+ * But a former leader and the new leader may both upload, and may both choose S10 as their parent:
+ *
+ *     S10 <- S20 (base)
+ *      ^---------------- S30          S30 *bypasses* the base. It may name b, although the base does not.
+ *
+ * Retention then deletes no chunk, until a later run has a base that no snapshot bypasses. It learns of a bypass from the
+ * folder `parents/`, in which each upload announces its parent before it relies on that parent.
  */
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { Chunk } from '../../../wire/snapshot.ts';
@@ -71,10 +85,8 @@ export async function* replacedBy(
   }
   const byIndex = (found: number | null | undefined, otherwise: Verdict): Verdict | null =>
     found == null ? null : found < index ? 'delete' : otherwise;
+  /** Yields the chunks from before the base that no remaining snapshot can name. See the top of this file. */
   async function* oldChunks(): AsyncGenerator<string[], void> {
-    // A snapshot shares chunks only with its parent. So if all later snapshots descend from the base, they need no
-    // older chunk that the base does not name. But two leaders may have given one parent two children. The chunks then
-    // wait until the base has passed both children.
     let isBypassed = false;
     const laterParents = new Set<number>();
     yield* steps(list(FOLDERS.parents), (key) => {
@@ -84,8 +96,8 @@ export async function* replacedBy(
       else isBypassed ||= found.child.index >= index && uploadOf(found.child) !== uploadOf(name);
       return found.child.index < index ? 'delete' : 'keep';
     });
-    // A run with a newer base may have deleted the evidence of a bypass. But it has then deleted this base first, or, if
-    // this base has arrived too late for that, the parent of a later snapshot.
+    // Another run of retention, with a newer base, may have deleted the announcement of a bypass. But before that, it has
+    // deleted this base, or the parent of a later snapshot. So if all of those still exist, no bypass was missed.
     if (!isBypassed && (await areListed(list, name, laterParents))) {
       const named = new Set(chunks.map(({ digest }) => digest));
       yield* steps(list(FOLDERS.parts), (key) => {
