@@ -133,7 +133,7 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
   return await WorkerNode.launch(services, options, overrides);
 }
 
-/** Starts a worker that the program may call itself. Its typed calls run only under the rules that the program has. */
+/** Starts a worker that the program may call itself. Calls of new and revised handlers wait for the deploy. */
 async function launchForProgram(options: LaunchOptions, stopped?: () => void): Promise<WorkerNode> {
   checkOptions(options); // a program cannot start an idle worker
   let codeCheck: { stop(): void } | undefined;

@@ -12,8 +12,8 @@
  * - Between the threads: channel/ defines and encodes the messages.
  * - In the node's thread: thread-entry.ts loads the program thread.ts, callee.ts and requests.ts execute calls,
  *   servers.ts and by-peers.ts start the servers, and watch-servers.ts sends the view.
- * - For rolling deploys: code-watch.ts and compare-code.ts run in the node's thread, and deploy-waits.ts outside it.
- *   worker-code-check.ts gives the worker of `startWorker` the same comparison.
+ * - For rolling deploys: code-watch.ts runs in the node's thread, and deploy-waits.ts outside it.
+ *   worker-code-check.ts gives the worker of `startWorker` the same check of its calls.
  * - For process managers: predecessor.ts waits for the process that a new one replaces, and unhandled.ts ends a process
  *   that pm2 would keep alive without its node.
  * - machines/ serves the option `machines`, with one more thread for each shard.

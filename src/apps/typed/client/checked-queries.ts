@@ -16,7 +16,7 @@ const queryFor = (call: Call, { annotation }: Decision): Uint8Array =>
   encodeCalls(TYPED_QUERY.query, [call], annotation);
 const isHeld = ({ name }: Call, { whyHeld }: Decision): boolean => whyHeld !== null && whyHeld('query', name) !== null;
 
-/** Resolves with the result of a query. A changed query waits for the deploy, and may reject with CODE_DIFFERS. */
+/** Resolves with the result of a query. A new or revised query waits for the deploy, or gets CODE_DIFFERS. */
 export async function checkedQuery(
   service: Pick<LogService, 'read'>,
   check: CodeCheck,
@@ -45,8 +45,8 @@ export async function checkedQuery(
 }
 
 /**
- * Yields the encoded answers of a watched query until `signal` aborts, across any number of deploys. While the query is
- * changed, nothing is yielded. Throws CODE_DIFFERS if the query is changed and no deploy is to be expected.
+ * Yields the encoded answers of a watched query until `signal` aborts, across any number of deploys. A new or revised
+ * query yields nothing until its deploy, and throws CODE_DIFFERS if no deploy is to be expected.
  */
 export async function* checkedAnswers(
   watches: Watches,

@@ -6,7 +6,7 @@
  * - A byte-level state machine could mistake the entry for one of its own commands.
  * - An old version of the typed runtime cannot read annotations (old-runtime.ts).
  * - The running code may lack a command, or have it in another revision than the caller's code. Such a call is *parked* until the
- *   deploy, and does not hold up the calls of unchanged commands.
+ *   deploy, and does not hold up the calls of other commands.
  *
  * If other code has taken over since the client last asked, an entry comes back unexecuted. The client then *holds* all
  * calls until it has decided anew, and sends them in the order in which they were made.
@@ -94,7 +94,7 @@ export class CommandSender {
   });
   /** The batches that are held back until the client knows which code runs. */
   readonly #held = new Set<Batch>();
-  /** The batches of changed commands that wait for a deploy. Later batches may overtake them until it comes. */
+  /** The batches of new and revised commands that wait for a deploy. Later batches may overtake them until it comes. */
   readonly #parked = new Set<Batch>();
   /** The decision under which batches are proposed. Null until the first batch is released. */
   #decision: Decision | null = null;
@@ -205,7 +205,7 @@ export class CommandSender {
   }
 
   /**
-   * Lets changed commands wait for the deploy. A call with an idempotency key may repeat a call that the running code
+   * Lets new and revised commands wait for the deploy. A call with an idempotency key may repeat a call that the running code
    * has executed, and must then not be refused as not executed. So keyed calls are first proposed with NO_CODE, which
    * matches no code. The machine then runs none of them, but answers those whose keys it remembers.
    */

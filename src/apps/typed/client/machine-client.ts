@@ -4,8 +4,8 @@
  * never runs the machine's code. So its methods are made on demand, for whatever name the application uses.
  *
  * In this folder, command-sender.ts batches command calls into log entries, outcomes.ts decodes answers, and watches.ts
- * implements watched queries. code-check.ts and checked-queries.ts keep calls from running under other rules than the
- * caller's. routing.ts finds the shard for a call. The other files read events, failed timers, pages of the state and
+ * implements watched queries. code-check.ts and checked-queries.ts hold back the calls of new and revised
+ * handlers. routing.ts finds the shard for a call. The other files read events, failed timers, pages of the state and
  * rollback reports.
  */
 
@@ -122,7 +122,7 @@ export interface MachineClient<Of extends MachineType> {
   /**
    * One method for each query. It yields the current answer, and then a new answer after each change. A slow reader
    * skips answers, but always gets the latest. The iterator waits while the cluster is unavailable. It throws what the
-   * query throws, or CLOSED. On an embedded node whose code has changed the query, it waits for the deploy of that
+   * query throws, or CLOSED. On an embedded node whose code has added or revised the query, it waits for the deploy of that
    * code, and throws CODE_DIFFERS if the deploy is refused.
    */
   readonly watch: {

@@ -1,17 +1,16 @@
 /**
- * Notices a delivery that has run before, but that the option `receives` no longer lists.
+ * Notices a delivery that has begun, but that the option `receives` no longer lists. service.ts explains the model.
  *
  * Only the leader delivers events, and only for the items in its own `receives`. If an item is missing there, nobody
  * delivers that item's events, and nothing would say so. The user may have removed the item on purpose, or may have
  * started one node with an old configuration. The leader cannot tell which, so it leaves the decision to an operator.
  *
- * It does so by recording the delivery as stuck, which raises the same alarm as a command that fails. There are two ways
- * on from there:
+ * The leader records the delivery as stuck, which raises the alarm `stuck-delivery`. There are two ways on from there:
  * - A leader that has the item takes over. It clears the record, and delivers from the cursor on.
- * - The operator runs `deliveries skip`. That ends the delivery, and the alarm with it.
+ * - The operator runs `deliveries skip`. That ends the delivery and the alarm, and frees the sender's log for trims.
  *
- * A skip moves the cursor to the place at which the delivery is stuck. So the place that is recorded here is the cursor
- * itself with the mark "ended" (`endedAt` in format.ts), and a skip needs no rule of its own for this case.
+ * An ordinary skip does that, with no rule of its own. A skip moves the cursor to the recorded `obstacle`, and the
+ * obstacle here is the cursor itself with the mark "ended" (`endedAt` in format.ts).
  */
 import type { LogService } from '../../../node/client/log-service.ts';
 import { readCursors } from './client.ts';

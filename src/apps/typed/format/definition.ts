@@ -125,7 +125,7 @@ export interface CommandContext<
  * The last argument of `command` and `query`.
  * @example const options = { revision: 2 };
  */
-export interface HandlerOptions {
+export interface RevisionOptions {
   /**
    * Raise this whole number when callers of the new handler must not be answered by the old one, for example because the
    * result has a new field. During a rolling deploy, a restarted node then holds its calls of this handler back until
@@ -141,7 +141,7 @@ export interface Handler<Input = unknown, Result = unknown> {
   readonly schema: StandardSchemaV1 | null;
   /** The user's function that implements the command or query. */
   readonly run: (state: never, input: never, context: never) => unknown;
-  /** See `HandlerOptions.revision`. */
+  /** See `RevisionOptions.revision`. */
   readonly revision: number;
   /** Carries the input and result types for the compiler. It is never set at run time. */
   readonly types?: { readonly input: Input; readonly result: Result };
@@ -173,11 +173,11 @@ export interface CommandBuilder<
       input: StandardSchemaV1.InferOutput<Schema>,
       context: CommandContext<Timers, Events, Settings>,
     ) => Synchronous<Result>,
-    options?: HandlerOptions,
+    options?: RevisionOptions,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
   <Result>(
     run: (state: State, input: undefined, context: CommandContext<Timers, Events, Settings>) => Synchronous<Result>,
-    options?: HandlerOptions,
+    options?: RevisionOptions,
   ): Handler<undefined, Result>;
 }
 
@@ -190,11 +190,11 @@ export interface QueryBuilder<State, Settings = unknown> {
       input: StandardSchemaV1.InferOutput<Schema>,
       context: SettingsContext<Settings>,
     ) => Synchronous<Result>,
-    options?: HandlerOptions,
+    options?: RevisionOptions,
   ): Handler<StandardSchemaV1.InferInput<Schema>, Result>;
   <Result>(
     run: (state: State, input: undefined, context: SettingsContext<Settings>) => Synchronous<Result>,
-    options?: HandlerOptions,
+    options?: RevisionOptions,
   ): Handler<undefined, Result>;
 }
 

@@ -210,12 +210,14 @@ function handlersOf(make: unknown, section: string, builder: string): Handlers {
     if (!CALL_NAME.test(name)) refuse(`${path}: a name must be 1 to 200 ASCII characters without spaces`);
     if (name === 'then') refuse(`${path}: \`await\` would mistake the client for a promise; choose another name`);
     const given = built.get(token) ?? refuse(`${path} must be made by the builder, as in ${name}: ${example}`);
-    const hasOptions = given.length > 1 && typeof given.at(-1) === 'object' && !isSchema(given.at(-1));
+    const last = given.at(-1);
+    const hasOptions = given.length > 1 && (last === undefined || (typeof last === 'object' && !isSchema(last)));
     const parts = hasOptions ? given.slice(0, -1) : given;
-    const { revision = DEFAULT_REVISION } = fieldsOf(hasOptions ? given.at(-1) : {}, `the last argument of ${path}`, [
-      'revision',
-    ]);
+    const options = fieldsOf((hasOptions && last) || {}, `the last argument of ${path}`, ['revision']);
+    const { revision = DEFAULT_REVISION } = options;
     checkInteger(revision, `the revision of ${path}`, MAX_VERSION);
+    if (section === 'timers' && options.revision !== undefined)
+      refuse(`${path} needs no revision, because no client calls a timer; leave it out`);
     const run = parts.at(-1);
     checkFunction(run, `the handler of ${path}`, example);
     if (parts.length > 2 || (parts.length === 2 && !isSchema(parts[0])))

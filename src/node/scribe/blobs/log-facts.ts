@@ -13,6 +13,7 @@ import { type JournalStore, reaches } from '../log-store.ts';
 import type { BlobStoreOptions } from './store.ts';
 
 /**
+ * Returns the facts, as a part of the store's options.
  * @param own - The storage uuid of this scribe.
  * @param addressesIn - Returns the addresses at which the other members of a configuration answer.
  */
@@ -34,21 +35,22 @@ export function factsOfLog(
       const { commit, durableTail } = driver.core;
       return Math.min(commit.index, durableTail.index);
     },
-    /** False if the snapshot contradicts the log, or ends before the start of the log. */
+    /** Whether the log could start at this snapshot. It cannot if, for example, the two contradict each other. */
     acceptsSnapshot: (snapshot: Snapshot) => driver.core.takes(snapshot),
-    /** Whether this very entry is durable in the log, or has already been dropped from its start. */
+    /** Whether the log durably has an entry of this index and term, or has already dropped that index. */
     isDurable: (entry: EntryId) => {
       const log = store.state();
       return entry.index <= log.logStart.index || (entry.index <= driver.core.durableTail.index && reaches(log, entry));
     },
     /** The data blobs up to this id are cold: the archive has them, so the scribes may delete them. */
     coldThrough: () => newest().coldThrough ?? 0,
-    /** Like `coldThrough`, but by the newest configuration in this disk's own log. */
+    /** Like `coldThrough`, but by this disk's own log, which is all that a tool sees when it reads the disk. */
     loggedColdThrough: () => driver.configurations.configuration.configuration.coldThrough ?? 0,
+    /** Whether the cluster leaves old data blobs to its archive. */
     hasTiering: () => newest().archive?.tiering === true,
     /** The addresses of the other scribes; null while this scribe must store nothing. */
     peers: () => (driver.core.mayStore ? addressesIn(newest()) : null),
-    /** How many other scribes must answer a repair, so that a blob on a quorum cannot be overlooked. */
+    /** How many other scribes must answer, so that they and this scribe include a member of every quorum. */
     answersNeeded: () => {
       const others = membersOf(newest()).filter((member) => member.storageUuid !== own);
       return Math.max(1, others.length - storageOf(newest()).quorum + 1);

@@ -6,11 +6,12 @@
  * name, the log up to the base, and the data blobs that were dead at the base. Bundles are never deleted, because a
  * later deploy may return to any of them.
  *
- * Chunks are the hard part, because a snapshot does not upload the chunks that it shares with the snapshot before it, its
- * *parent*. Usually the snapshots form one line. A later snapshot then reaches an old chunk only through the base, so
- * the chunks that the base does not name can go:
+ * A large snapshot consists of files, its *chunks*. They are the hard part, because a snapshot does not upload the
+ * chunks that it shares with the snapshot before it, its *parent*. Usually the snapshots form one line. A later
+ * snapshot then reaches an old chunk only through the base, so the chunks that the base does not name can go. In the
+ * drawings, S10 is the snapshot at index 10, and an arrow points to a parent:
  *
- *     S10 <- S20 (base) <- S30        S10 has the chunks a and b. S20 names only a. So b is deleted.
+ *     S10 <- S20 (base) <- S30        S10 names the chunks a and b. S20 names only a. So b is deleted.
  *
  * But a former leader and the new leader may both upload, and may both choose S10 as their parent:
  *
@@ -18,7 +19,7 @@
  *      ^---------------- S30          S30 *bypasses* the base. It may name b, although the base does not.
  *
  * Retention then deletes no chunk, until a later run has a base that no snapshot bypasses. It learns of a bypass from the
- * folder `parents/`, in which each upload announces its parent before it relies on that parent.
+ * folder `parents/`, in which an upload announces its parent before it relies on that parent.
  */
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { Chunk } from '../../../wire/snapshot.ts';
@@ -85,7 +86,7 @@ export async function* replacedBy(
   }
   const byIndex = (found: number | null | undefined, otherwise: Verdict): Verdict | null =>
     found == null ? null : found < index ? 'delete' : otherwise;
-  /** Yields the chunks from before the base that no remaining snapshot can name. See the top of this file. */
+  /** Yields the chunks from before the base that no remaining snapshot names. See the top of this file. */
   async function* oldChunks(): AsyncGenerator<string[], void> {
     let isBypassed = false;
     const laterParents = new Set<number>();
@@ -97,7 +98,8 @@ export async function* replacedBy(
       return found.child.index < index ? 'delete' : 'keep';
     });
     // Another run of retention, with a newer base, may have deleted the announcement of a bypass. But before that, it has
-    // deleted this base, or the parent of a later snapshot. So if all of those still exist, no bypass was missed.
+    // deleted this base or, if this base has arrived too late for that, the parent of a later snapshot. So no bypass
+    // was missed if the base and those parents still exist.
     if (!isBypassed && (await areListed(list, name, laterParents))) {
       const named = new Set(chunks.map(({ digest }) => digest));
       yield* steps(list(FOLDERS.parts), (key) => {

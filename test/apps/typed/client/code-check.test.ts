@@ -138,8 +138,19 @@ test('the running rules answer a handler that was edited without a new revision,
 });
 
 test('a revision is a whole number, and the only option of a handler', () => {
-  const define = (options: object) => () =>
+  const define = (options?: object) => () =>
     defineMachine({ name: 'shop', state: () => ({}), commands: (command) => ({ a: command(() => 1, options) }) });
+  assert.doesNotThrow(define(undefined));
+  assert.throws(
+    () =>
+      defineMachine({
+        name: 'shop',
+        state: () => ({}),
+        timers: (command) => ({ a: command(() => 1, { revision: 2 }) }),
+        commands: () => ({}),
+      }),
+    /timers\.a needs no revision/,
+  );
   assert.throws(define({ revision: '2' }), /the revision of commands\.a must be/);
   assert.throws(define({ revison: 2 }), /commands\.a has no field `revison`/);
 });
