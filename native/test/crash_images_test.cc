@@ -22,6 +22,11 @@ struct Effort {
   uint64_t nested_every[3] = {};  // By depth: also crashes the recovery of every nth image. 0 means never.
 };
 
+// A recovery can leave more images than lie between two images whose recovery is crashed in turn. Each level of nesting
+// would then be larger than the level before, and one run had not ended after twenty minutes. So once a workload has
+// led to this many images below the first level, no further recovery is crashed there.
+constexpr uint64_t kMaxDeepImages = 30'000;
+
 struct Counts {
   uint64_t images = 0;
   uint64_t nested = 0;  // Images left by a crash during recovery.
@@ -34,6 +39,7 @@ class Enumeration {
 
   // Checks the images that a crash during `trace` could leave, starting from the disk `base`.
   void Try(const DiskImage& base, const Trace& trace, const History& history, size_t depth) {
+    if (depth == 0) deep_images_ = 0;
     CrashImages images(base, trace);
     std::set<uint64_t> seen;
     for (;;) {
@@ -45,6 +51,7 @@ class Enumeration {
         if (seen.size() % (depth == 0 ? effort_.every : effort_.within_every) != 0) return;
         ++counts_.images;
         counts_.nested += depth > 0 ? 1 : 0;
+        deep_images_ += depth > 1 ? 1 : 0;
         Check(image, history, now, depth);
       });
       if (images.finished()) return;
@@ -117,7 +124,7 @@ class Enumeration {
     CHECK_OK(journal.Close());
     opened.value().reset();
     const uint64_t every = depth < 3 ? effort_.nested_every[depth] : 0;
-    if (every != 0 && counts_.images % every == 0) {
+    if (every != 0 && counts_.images % every == 0 && (depth == 0 || deep_images_ < kMaxDeepImages)) {
       Try(image, traced.trace(), ticker.history, depth + 1);
     } else {
       Recorder recorder;
@@ -142,6 +149,7 @@ class Enumeration {
 
   Effort effort_;
   Counts counts_;
+  uint64_t deep_images_ = 0;
   uint64_t seed_ = 1;
 };
 
