@@ -2,7 +2,7 @@
  * A test rig that starts and stops real scribes and workers in this process, one by one. It gives them free ports and a
  * temporary directory. `close` leaves no directory, port or thread behind.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NamedMachine, Quorums } from '../../core/types.ts';
@@ -92,7 +92,9 @@ export class Rig {
   ): Promise<WorkerNode> {
     await this.workers.get(workerId)?.stop();
     const place = { workerId, host: this.#host, port: await this.portOf(workerId) };
-    const worker = await launchWorker({ ...this.contacts, ...place, ...options }, overrides);
+    const directory = this.pathOf(`crashes-${workerId}`);
+    mkdirSync(directory, { recursive: true });
+    const worker = await launchWorker({ ...this.contacts, ...place, directory, ...options }, overrides);
     this.workers.set(workerId, worker);
     return worker;
   }

@@ -58,7 +58,7 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    */
   readonly shardLabel?: string | undefined;
   /**
-   * The directory of this node's scribe, in which the worker notes a log entry that ends the whole process.
+   * The directory in which the worker notes a log entry that ends the whole process. A node gives that of its scribe.
    * @internal
    */
   readonly directory?: string | undefined;

@@ -140,6 +140,7 @@ const startWorkerHere = (
 ): Promise<WorkerNode> =>
   launchWorker({
     workerId: 'bench',
+    directory: cluster.directory,
     clusterId: cluster.clusterId,
     scribes: cluster.scribes.map(({ address }) => address),
     host: HOST,

@@ -241,7 +241,8 @@ export class LocalCluster {
     const nodeFlags = [...(this.options.nodeFlags ?? []), ...ownNodeFlags];
     const { flags = [], descriptors, foreground, logDirectory, logPrefix = '' } = this.options;
     const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${logPrefix}${name}.log`);
-    const options = { name, nodeFlags, descriptors, foreground, logFile, program: this.program, node: this.node };
+    const { program, node, directory: runtimeDirectory } = this;
+    const options = { name, nodeFlags, descriptors, foreground, logFile, program, node, runtimeDirectory };
     this.processes.set(name, await ServerProcess.start([...args, ...flags], options));
   }
 

@@ -24,6 +24,8 @@ export interface ProcessOptions {
   readonly descriptors?: number | undefined;
   /** The server's output is appended to this file. Default: a temporary file. */
   readonly logFile?: string | undefined;
+  /** The directory in which a worker counts its crashes. Default: the system's temporary directory. */
+  readonly runtimeDirectory?: string | undefined;
   /** The `scriptorium` script. Default: PROGRAM. */
   readonly program?: string | undefined;
   /** A command prefix that execs the server in another environment, such as a network namespace. */
@@ -85,7 +87,7 @@ export class ServerProcess {
     ];
     const child = spawn(command, rest, {
       detached: !foreground,
-      env: environment(),
+      env: { ...environment(), RUNTIME_DIRECTORY: options.runtimeDirectory },
       stdio: ['ignore', this.#log, this.#log, 'ipc'],
     });
     this.#child = child;

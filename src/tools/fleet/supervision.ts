@@ -98,6 +98,8 @@ stop)
  *
  * A scribe that is given the cluster file and has lost its journal starts as a non-voter with a new identity (R26). The
  * script gives that file in a variable, not as a flag, because it must also start an earlier release without that flag.
+ *
+ * A worker counts its crashes in its RUNTIME_DIRECTORY. That is the fleet's folder, so `fleet down` leaves nothing.
  */
 export function scriptOf(fleet: Fleet, server: Server, moreFlags: readonly string[] = []): string {
   const { host } = server;
@@ -121,6 +123,7 @@ run)
   ulimit -n "$(ulimit -H -n)" 2>/dev/null
   export ${`${PROCESS_MARK}=${fleet.file.fleetId}`}
   export ${`SCRIPTORIUM_SCRIBE_CLUSTER=${host.path('cluster.json')}`}
+  export ${`RUNTIME_DIRECTORY=${host.root}`}
   exec ${[...commandLineOf(fleet, server), ...moreFlags]} >> ${log} 2>&1 ;;`,
     host.entry.usesSystemd ? underSystemd(unitNameOf(fleet, server)) : inBackground(host.entry.user),
     '\n*) exit 2 ;;\nesac\n',
