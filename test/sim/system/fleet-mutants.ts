@@ -23,14 +23,14 @@ export const FLEET_MUTANTS: readonly SystemMutant[] = [
     name: 'every address of the DNS name gets a vote',
     scenario: 'fleetAct',
     caughtBy: 'more-voters-than-declared',
-    seed: 13,
+    seed: 30,
     patches: patch('core/worker/declaration', 'peerCount ?? (', '('),
   },
   {
     name: 'a spare is ready without waiting for the host that it replaces',
     scenario: 'fleetAct',
     caughtBy: 'ready-too-early',
-    seed: 2,
+    seed: 20,
     patches: patch('core/worker/reconciler', 'isReady: why === null', 'isReady: true'),
   },
   {

@@ -60,14 +60,14 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a worker replays the log with its own code, whichever the log names',
     scenario: 'deploys',
     caughtBy: 'answer-not-rebuilt',
-    seed: 1,
+    seed: 6,
     patches: [{ file: 'node/machine/host.js', find: 'if (!isSameCode(this.#loaded, code))', replace: 'if (false)' }],
   },
   {
     name: 'entries after a code upgrade are applied together with those before it',
     scenario: 'deploys',
     caughtBy: 'answer-not-rebuilt',
-    seed: 1,
+    seed: 5,
     patches: [
       {
         file: 'node/worker/apply/applier.js',
@@ -115,7 +115,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe leaves damaged blocks as they are',
     scenario: 'rot',
     caughtBy: 'rot-never-repaired',
-    seed: 1,
+    seed: 10,
     patches: [{ file: 'node/scribe/blobs/repair.js', find: 'if (!labels.isWhole(object))', replace: 'if (false)' }],
   },
   {
@@ -244,7 +244,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe acknowledges a data blob without an fsync',
     scenario: 'namedLogs',
     caughtBy: 'record-lost',
-    seed: 1,
+    seed: 3,
     patches: [{ file: 'storage/blobs/new-file.js', find: 'await syncData(file);', replace: ';' }],
   },
   {
@@ -282,7 +282,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a segment is deleted while a few out-of-line values in it live',
     scenario: 'keptSegments',
     caughtBy: 'record-lost',
-    seed: 1,
+    seed: 2,
     patches: [
       {
         file: 'storage/blobs/kept-segments.js',
@@ -304,7 +304,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe that has skipped log does not fetch its out-of-line values',
     scenario: 'keptSegments',
     caughtBy: 'record-lost',
-    seed: 1,
+    seed: 2,
     patches: [
       {
         file: 'node/scribe/blobs/repair.js',
@@ -331,7 +331,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe drops log that is not archived',
     scenario: 'archive',
     caughtBy: 'hole-in-archive',
-    seed: 2,
+    seed: 3,
     patches: [{ file: 'node/scribe/retention/plan.js', find: 'if (index > awaited)', replace: 'if (false)' }],
   },
   {

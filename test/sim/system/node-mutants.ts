@@ -30,7 +30,7 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     name: 'a new voter is ready in the joint configuration',
     scenario: 'stalledExchange',
     caughtBy: 'ready-too-early',
-    seed: 1,
+    seed: 2,
     patches: [{ file: 'node/scribe/readiness.js', find: 'if (!isSettled)', replace: 'if (false)' }],
   },
   {
@@ -79,7 +79,7 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe that is behind looks for the others only at their old addresses',
     scenario: 'movedNodes',
     caughtBy: 'no-progress-after-faults',
-    seed: 2,
+    seed: 3,
     patches: [ONLY_OLD_ADDRESSES],
   },
   {

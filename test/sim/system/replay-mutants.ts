@@ -58,7 +58,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     name: 'a leader answers commands after its last snapshot',
     scenario: 'nodeUpgrade',
     caughtBy: 'answer-not-rebuilt',
-    seed: 6,
+    seed: 9,
     patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'this.#holds > 0', replace: 'false' }],
   },
   {

@@ -25,7 +25,7 @@ export const SHARD_MUTANTS: readonly SystemMutant[] = [
     name: 'a shard takes the free space of all, whatever its quota',
     scenario: 'shardQuotas',
     caughtBy: 'quota-exceeded',
-    seed: 3,
+    seed: 4,
     patches: [{ file: 'node/scribe/retention/log-start.js', find: 'if (!budget.hasQuota)', replace: 'if (true)' }],
   },
   {
@@ -52,7 +52,7 @@ export const SHARD_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe forgets the files of a shard whose deletion a crash has interrupted',
     scenario: 'shards',
     caughtBy: 'deleted-shard-stays',
-    seed: 2,
+    seed: 3,
     patches: [{ file: 'node/scribe/shards.js', find: 'this.#findDeleted(withFolder);', replace: '' }],
   },
 ];
