@@ -250,9 +250,9 @@ await runScript(() =>
   withLock(async () => {
     const toRun = process.argv.includes('--to-run');
     await installPackages(toRun);
-    // Neither compiler keeps all processors busy, so they run together. Both must end before the lock is released.
-    const native = buildNative().then(() => toRun || buildSimulatedEngine());
-    const results = await Promise.allSettled([native, compileTypeScript(toRun)]);
+    await buildNative();
+    // The simulator's engine is built on one processor. Both steps must have ended before the lock is released.
+    const results = await Promise.allSettled([toRun || buildSimulatedEngine(), compileTypeScript(toRun)]);
     for (const { status, reason } of results) if (status === 'rejected') throw reason;
     copyFiles();
     deleteLeftovers();

@@ -52,8 +52,8 @@ export async function runInSlots(
     hasIdleSlot && runSlot([computing], LOWEST_PRIORITY),
     runSlot([others, computing]),
     // In the end, the second main slot leaves its core to the idle slot. Otherwise the idle slot's last file would wait
-    // for all other files, and then run alone. Without an idle slot it begins with those files, which are the longest.
-    runSlot(hasIdleSlot ? [others] : [computing, others]),
+    // for all other files, and then run alone.
+    runSlot(hasIdleSlot ? [others] : [others, computing]),
     runSpareSlot(),
   ]);
 }
