@@ -176,7 +176,7 @@ const LONG: Readonly<Record<string, number>> = {
   // Large sizes.
   'apps/typed/keys/sustained': 35,
   'e2e/big-logs-full-size': 600,
-  'native/exhaustive': 900,
+  'native/exhaustive': 300,
   // Fixed searches of the core, which find the same as long as the core does not change.
   'model/model': 150,
   'model/reductions': 10,
