@@ -5,4 +5,6 @@ import { print } from './channel/output.ts';
 
 /** Returns a logger that writes warnings and errors to standard error, as one JSON object on each line. */
 export const defaultLogger = (address: string | undefined): Logger =>
-  pino({ name: 'scriptorium', level: 'warn' }, { write: (line) => print(process.stderr, line) }).child({ node: address });
+  pino({ name: 'scriptorium', level: 'warn' }, { write: (line) => print(process.stderr, line) }).child({
+    node: address,
+  });
