@@ -193,7 +193,9 @@ test('a restored cluster archives its code without a false alarm, although the o
   const named = ['--peers', address, '--secret-file', at('secret')];
   const node = ['node', '--address', address, '--machine', fileURLToPath(release(10)), ...named, ...SMALL];
   const old = await serve(context, ...node, '--dir', at('old'));
-  await succeedHere('snapshot', 'take', ...named);
+  // The node listens before its log names the code, and refuses a snapshot until then.
+  const hasSnapshot = async () => (await runHere('snapshot', 'take', ...named)).code === 0 || undefined;
+  await until('a snapshot', hasSnapshot, LONG.deadlineMillis);
   await succeedHere('snapshot', 'export', ...named, '--out', at('backup'));
   await old.killHard();
   await succeed('init', '--from', at('backup'), '--dir', at('new'), '--scribe', `a=${address}`, ...SMALL);
