@@ -250,8 +250,8 @@ test('an error keeps its class, fields and cause across the channel, even with a
 });
 
 test('a warning does not crash the process when the pipe of stderr is closed', () => {
-  const code = `import('${new URL('../../../src/embed/default-logger.js', import.meta.url)}').then(({ defaultLogger }) => {
-    for (const millis of [1, 20, 40]) setTimeout(() => defaultLogger().warn({}, '.'.repeat(2 ** 17)), millis);
+  const code = `import('${new URL('../../../src/embed/channel/output.js', import.meta.url)}').then(({ stderrLogger }) => {
+    for (const millis of [1, 20, 40]) setTimeout(() => stderrLogger().warn({}, '.'.repeat(2 ** 17)), millis);
   })`;
   execFileSync('bash', ['-o', 'pipefail', '-c', '"$0" -e "$1" 2>&1 | true', process.execPath, code]);
 });
