@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import * as z from 'zod';
-import { PLACE, type Placement, UNPLACED } from '../../../../src/apps/placement/format.ts';
+import { PLACE, PLACEMENT_COMMAND, type Placement, UNPLACED } from '../../../../src/apps/placement/format.ts';
 import { placementService } from '../../../../src/apps/placement/service.ts';
 import { shardOf } from '../../../../src/base/shard-of.ts';
 import type { MemoryUse } from '../../../../src/core/types.ts';
@@ -174,6 +174,7 @@ describe('the table of idempotency keys', () => {
 
   test('no client can place a machine where no shard is', () => {
     const bytes = Buffer.from(PLACE.encode({ ...UNPLACED, position: 1, shards: 2 }));
+    assert.equal(bytes[0], PLACEMENT_COMMAND.place);
     assert.throws(() => new Running(billing).apply(bytes.fill(0, 2, 3)), /a position that no shard has/);
   });
 });
