@@ -194,7 +194,11 @@ test('a restored cluster archives its code without a false alarm, although the o
   const node = ['node', '--address', address, '--machine', fileURLToPath(release(10)), ...named, ...SMALL];
   const old = await serve(context, ...node, '--dir', at('old'));
   // The node listens before its log names the code, and refuses a snapshot until then.
-  const hasSnapshot = async () => (await runHere('snapshot', 'take', ...named)).code === 0 || undefined;
+  const hasSnapshot = async () => {
+    const { code, stderr } = await runHere('snapshot', 'take', ...named);
+    if (code !== 0) assert.match(stderr, /no state to save yet|NO_LEADER|UNREACHABLE/);
+    return code === 0 || undefined;
+  };
   await until('a snapshot', hasSnapshot, LONG.deadlineMillis);
   await succeedHere('snapshot', 'export', ...named, '--out', at('backup'));
   await old.killHard();

@@ -304,7 +304,8 @@ export class WorkerNode implements LogService {
     if (machine === null || isEngine(machine)) return;
     const path = replayPathOf({ directory, clusterId, address: this.address, shard });
     if (path === null) {
-      this.#log.warn({}, 'this worker cannot count its crashes; set TMPDIR to a directory that only it writes to');
+      const remedy = "set TMPDIR, or systemd's RuntimeDirectory, to a directory that only this user writes to";
+      this.#log.warn({}, `this worker cannot count its crashes; ${remedy}`);
       return;
     }
     this.#crashes.replayFile = new ReplayFile(path);

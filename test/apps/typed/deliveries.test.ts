@@ -377,6 +377,8 @@ describe('a delivery', () => {
     await leader.quiet();
     failOver(null);
     await leader.alarm('stuck-delivery', /without seats:held/);
+    // The hold must end although only the owner of a fence may now change the sender's log.
+    shards.senders[0]!.operate({ kind: OPERATION.acquire, log: 'held' });
     assert.equal(await skip(), true);
     await leader.quiet();
     await until('the end of the hold', async () => shards.holds().size === 0 || undefined);

@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { encodeCommand, encodePipeline, encodeTransaction } from '../../../src/apps/kv/format.ts';
 import createKeyValueStore, { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
 import { GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
-import { encodeOperation, OPERATION, type Operation } from '../../../src/apps/logs/format/operations.ts';
+import { END_OF_HOLD, encodeOperation, OPERATION, type Operation } from '../../../src/apps/logs/format/operations.ts';
 import { EXPIRY, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { TIER_OPERATION } from '../../../src/apps/logs/format/tiers.ts';
 import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
@@ -37,6 +37,8 @@ const STEPS = 150;
 const STEP_MILLIS = 300;
 /** What the named logs add to the index of an entry to make an id or a token. It follows from the time of step 1. */
 const ID_BASE = STEP_MILLIS * 1000 + 1;
+const PLACE_STEP = STEPS - 7;
+const PLACEMENT = { position: 1, shards: 2, memoryBytes: 2 ** 26 };
 const HOLD_STEPS = [STEPS - 5, STEPS + 5];
 const RETRY_STEPS = [STEPS - 2, STEPS + 3];
 const MARKED_STEPS = [STEPS - 1, STEPS + 4];
@@ -160,7 +162,7 @@ function holdCommand(index: number): Uint8Array {
       cursor: { name: 'of-held', position },
       basedOn: { log, logId: 0, index: position },
     },
-    { kind: OPERATION.setCursor, log, fence: 0, cursor: { name: 'delivery:till', position: 0 } },
+    { kind: OPERATION.hold, log, cursor: { name: 'delivery:till', position: END_OF_HOLD } },
     trim,
     { ...trim, upTo: position + 1, dropUnread: true },
     { kind: TIER_OPERATION.setRetention, log, fence: 0, retention: { maxBytes: 100 }, dropUnread: true } as Operation,
@@ -169,6 +171,7 @@ function holdCommand(index: number): Uint8Array {
 }
 
 function logsCommand(random: Random, index: number): Uint8Array {
+  if (index === PLACE_STEP) return PLACE.encode(PLACEMENT);
   if (HOLD_STEPS.includes(index)) return holdCommand(index);
   if (MARKED_STEPS.includes(index)) return markedCommand(index);
   if (RETRY_STEPS.includes(index)) return retryCommand(index);
@@ -217,7 +220,7 @@ function deliveryCommand(index: number): Uint8Array {
 
 function typedCommand(random: Random, index: number): Uint8Array {
   if (DELIVERY_STEPS.includes(index)) return deliveryCommand(index);
-  if (index === STEPS - 7) return PLACE.encode({ position: 1, shards: 2, memoryBytes: 2 ** 26 });
+  if (index === PLACE_STEP) return PLACE.encode(PLACEMENT);
   if (index === STEPS + 7) return Uint8Array.of(PLACEMENT_COMMAND.evictKeys);
   if (index % 10 === 0) return Uint8Array.of(TYPED_COMMAND.fire);
   if (index % 10 === 5) return logsCommand(random, 3);

@@ -17,7 +17,8 @@
  *   dropUnread      no fields: belongs to the next operation, a `truncatePrefix` or `setRetention`, and comes between
  *                   its `mark` and its `basedOn`. Since version 7.
  *   hold            log name, cursor: like `setCursor`, but keeps a cursor at 0. It needs no fence, so it can move
- *                   only the cursor of a delivery, whose name begins with `delivery:`. Since version 7.
+ *                   only the cursor of a delivery (see `deliveryCursorOf`). The position END_OF_HOLD removes the
+ *                   cursor. Since version 7.
  *
  * A cursor is a name and a `u64 position`. The interfaces `Fenced`, `Append` and `CursorMove` below explain `fence`,
  * `at` and `from`. An omitted number is written as 0, and an omitted cursor is written with an empty name.
@@ -190,8 +191,13 @@ export interface Answer {
 
 const ANSWER_BYTES = 10;
 const MARK_BYTES = 17;
-const DELIVERY_CURSOR = /^delivery:[!-~]{1,191}$/;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
+
+/** Returns the name of the cursor with which a receiving shard holds the sender's log. */
+export const deliveryCursorOf = (receiver: string): string => `delivery:${receiver}`;
+const DELIVERY_CURSOR = new RegExp(`^${deliveryCursorOf('[!-~]{1,191}')}$`);
+/** A reader at this position needs no record any more. */
+export const END_OF_HOLD = Number.MAX_SAFE_INTEGER;
 
 /**
  * Encodes one operation. `memory` is either a buffer to write into, or the initial size of a new buffer. The result may

@@ -30,6 +30,7 @@ import {
   type Answer,
   type Append,
   type Cursor,
+  END_OF_HOLD,
   OPERATION,
   type Operation,
   STATUS,
@@ -474,6 +475,10 @@ export class LogTable {
   #hold(name: string, { name: cursor, position }: Cursor): Answer {
     if (!this.#logs.has(name)) return DONE;
     const log = this.#open(name);
+    if (position === END_OF_HOLD) {
+      this.#removeCursor(log, cursor);
+      return DONE;
+    }
     const refusal = this.#refusal(log, { name: cursor, position: 1 });
     if (refusal !== null) return refusal;
     this.#storeCursor(log, cursor, position);

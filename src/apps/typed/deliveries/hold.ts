@@ -7,7 +7,14 @@ import { isScriptoriumError } from '../../../base/errors.ts';
 import { labelOf } from '../../../core/shards.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { refusalOf } from '../../logs/client/sender.ts';
-import { decodeAnswers, encodeOperation, OPERATION, type Operation, STATUS } from '../../logs/format/operations.ts';
+import {
+  decodeAnswers,
+  deliveryCursorOf,
+  END_OF_HOLD,
+  encodeOperation,
+  OPERATION,
+  STATUS,
+} from '../../logs/format/operations.ts';
 import type { Receiving } from './options.ts';
 
 export class SourceHold {
@@ -26,25 +33,22 @@ export class SourceHold {
   ) {
     this.#sender = sender;
     this.#log = log;
-    this.#name = `delivery:${labelOf(receiver, receiver.position)}`;
+    this.#name = deliveryCursorOf(labelOf(receiver, receiver.position));
   }
 
   /** Holds the events after `index`. */
   async moveTo(index: number, options: CallOptions): Promise<void> {
-    this.isRefused = !(await this.#send(
-      { kind: OPERATION.hold, log: this.#log, cursor: { name: this.#name, position: index } },
-      options,
-    ));
+    this.isRefused = !(await this.#send(index, options));
     this.index = this.isRefused ? null : index;
   }
 
   async release(options: CallOptions): Promise<void> {
-    const cursor = { name: this.#name, position: 0 };
-    await this.#send({ kind: OPERATION.setCursor, log: this.#log, fence: 0, cursor }, options);
+    await this.#send(END_OF_HOLD, options);
   }
 
   /** Resolves with false if the sender does not know the operation. */
-  async #send(operation: Operation, options: CallOptions): Promise<boolean> {
+  async #send(position: number, options: CallOptions): Promise<boolean> {
+    const operation = { kind: OPERATION.hold, log: this.#log, cursor: { name: this.#name, position } };
     try {
       const { result } = await this.#sender.propose(encodeOperation(operation), { ...options, evenIfFull: true });
       const [answer] = decodeAnswers(result, 1);
