@@ -80,7 +80,6 @@ export {
 } from './named-machines.ts';
 export type { WantedState } from './net/links/dialer.ts';
 export type { LinksStatus } from './net/links/links.ts';
-export type { OlderWorker } from './net/links/older-workers.ts';
 export type { TcpStatus } from './net/links/tcp-statistics.ts';
 export type { TransportChoice } from './net/links/transport/select.ts';
 export type { ServerOptions } from './net/rpc/server-options.ts';

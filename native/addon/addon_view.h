@@ -20,17 +20,19 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
  private:
   using View = std::shared_ptr<JournalView>;
 
-  // JavaScript: open(directory, scribeId). Resolves with the state of each sublog.
+  // JavaScript: open(directory, scribeId). Resolves with the identity, and the state of each sublog. If `scribeId` is
+  // null, the directory may have any owner.
   Napi::Value Open(const Napi::CallbackInfo& info) {
     const Result<std::string> directory = ToDirectory(info[0]);
-    const Result<std::string> owner = ToScribeId(info[1]);
+    const bool has_owner = !info[1].IsNull();
+    const Result<std::string> owner = has_owner ? ToScribeId(info[1]) : std::string();
     if (!directory.ok() || !owner.ok()) return Rejected(info.Env(), owner.ok() ? directory.status() : owner.status());
     auto opened = std::make_shared<View>();
     return Task::Start(
         info.Env(),
-        [opened, directory, owner] {
+        [opened, directory, owner, has_owner] {
           ExpectedIdentity expected;
-          expected.scribe_id = owner.value();
+          if (has_owner) expected.scribe_id = owner.value();
           const Result<View> view = JournalView::Open(PosixFileSystem(), directory.value(), expected);
           if (view.ok()) *opened = view.value();
           return view.status();
@@ -38,14 +40,17 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
         [opened, view = view_](Napi::Env env) -> Napi::Value {
           *view = *opened;
           Napi::Array states = Napi::Array::New(env);
-          if (*view == nullptr) return states;
+          if (*view == nullptr) return env.Null();
           uint32_t count = 0;
           for (const auto& [sublog, log] : (*view)->index().sublogs()) {
             Napi::Object state = addon::ToObject(env, log);
             state["sublog"] = addon::ToNumber(env, sublog);
             states[count++] = state;
           }
-          return states;
+          Napi::Object found = Napi::Object::New(env);
+          found["identity"] = addon::ToObject(env, (*view)->identity());
+          found["sublogs"] = states;
+          return found;
         });
   }
 

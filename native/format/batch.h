@@ -27,8 +27,9 @@ inline constexpr uint8_t kBatchOutOfLineValue = 6;
 inline constexpr uint8_t kBatchPlan = 7;
 inline constexpr uint8_t kBatchLastKind = 7;
 
-// Returns true for a bulk batch: one that carries an out-of-line value, or a plan, which only earlier builds wrote.
-// Only scribes get that content (src/wire/batch/bulk.ts).
+// Returns true for a bulk batch: one that carries an out-of-line value, or a plan. Only scribes get that content
+// (src/wire/batch/bulk.ts). Releases before 0.3.0 logged plans. A segment may still hold one that its log has dropped,
+// and recovery must not take that for damage.
 //
 // A bulk batch has exactly one entry. After the entry's 4-byte length comes the place field, which holds the id of a
 // data blob, an offset and a length. A checksum of the place field follows, and then the large content. A stub is a

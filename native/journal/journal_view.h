@@ -16,6 +16,7 @@ class JournalView {
   static Result<std::shared_ptr<JournalView>> Open(FileSystem& files, const std::string& directory,
                                                    const ExpectedIdentity& expected);
 
+  const Identity& identity() const { return identity_; }
   const LogIndex& index() const { return recovered_.index; }
   Position end() const { return recovered_.report.end; }
   // Reads the batches that `plan` lists into `to`. Returns RANGE_GONE if the writer has deleted or reused one of their

@@ -45,17 +45,12 @@ export const FIRST_TERM: Term = 1;
  * - `skip`: an operator's order to all state machines not to apply a certain earlier entry (R33).
  * - `codeUpgrade`: an order to run the state machine with different code from this entry on.
  * - `synthetic`: the load of a benchmark, or a `ReplayNote`. No state machine sees these entries.
- * - a bulk kind: see `BulkKind`.
+ * - `outOfLineValue`: a part of the out-of-line value of a later command (see `isBulk`).
  */
-export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | BulkKind;
+export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | 'outOfLineValue';
 
-/**
- * Bulk batches carry content that only scribes need, and that ends up in a data blob. The content is either a part of
- * the out-of-line value of a later command, or a `plan`, which only earlier builds wrote and which has no effect.
- */
-export type BulkKind = 'outOfLineValue' | 'plan';
-
-export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'outOfLineValue' || kind === 'plan';
+/** A bulk batch carries content that only scribes need, and that ends up in a data blob. */
+export const isBulk = (kind: BatchKind): boolean => kind === 'outOfLineValue';
 
 /** A range of bytes in a data blob. */
 export interface DataBlobRange {

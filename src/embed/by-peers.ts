@@ -43,6 +43,7 @@ import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peerAt, peersAt } from '../ops/bootstrap/peers.ts';
 import { type Formatted, form, type LocalVolume, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
+import { checkDirectory } from './check-directory.ts';
 import type { ServedMachines } from './machines/served-machines.ts';
 
 /** The default port of a worker that runs without a scribe and was given no address. */
@@ -426,6 +427,7 @@ export class Servers {
   }
 
   async #startScribe(role: ScribeRole, given: Peer | undefined): Promise<void> {
+    await checkDirectory(role.directory);
     const at = listenOf(this.#plan, given?.address ?? '127.0.0.1:0');
     this.#port ??= await openSharedPort(at);
     const listen = { ...at, port: this.#port.port, share: this.#port.scribe };

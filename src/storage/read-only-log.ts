@@ -38,8 +38,8 @@ export class ReadOnlyLog extends LogReader {
   /** @internal */
   static async open(directory: string): Promise<ReadOnlyLog> {
     const view = new (addon().NativeView)();
-    const states = await translateErrorsAsync(() => view.open(resolve(directory), DURABLE_LOG_OWNER));
-    return new ReadOnlyLog(view, new Map(states.map((state) => [state.sublog, state])));
+    const { sublogs } = await translateErrorsAsync(() => view.open(resolve(directory), DURABLE_LOG_OWNER));
+    return new ReadOnlyLog(view, new Map(sublogs.map((state) => [state.sublog, state])));
   }
 
   /**

@@ -139,11 +139,6 @@ export const BLOB_CALLS = {
   listObjects: struct({}),
   describeObject: struct({ id: HASH }),
   /**
-   * Only leaders of earlier builds send this, to wait until the scribe has assembled a data blob by the log entry
-   * `plan`. The scribe refuses with RANGE_GONE, and such a leader then uploads the bytes (decision 0158).
-   */
-  awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
-  /**
    * Waits until the scribe has durably recorded the disk positions of all out-of-line values up to the committed entry
    * `through`. The values then stay readable when their entries are dropped from the log.
    */

@@ -2,7 +2,7 @@
  * The format of a frame, the unit in which servers and clients send messages.
  *
  * This folder defines the binary formats of the network protocol. A connection starts with a handshake (handshake.ts),
- * which agrees on a protocol version (protocols.ts). It then carries Raft messages between servers (message.ts), or
+ * which agrees on a protocol version (handshake.ts). It then carries Raft messages between servers (message.ts), or
  * requests and replies of clients (client-protocol.ts). Log entries travel in batches (batch/), and large data in blobs
  * (blob.ts). Most formats are declared with codec.ts. Decoders treat all input as untrusted.
  *
@@ -110,7 +110,6 @@ export const FRAME_TYPES = {
   completeBlob: 106,
   readBlob: 107,
   blobPiece: 108,
-  awaitDataBlob: 109,
   keepOutOfLineValues: 110,
   useReserve: 130,
   askSpace: 111,

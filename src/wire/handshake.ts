@@ -4,16 +4,22 @@
  * before a version is agreed on, so their layout must never change.
  *
  * A link belongs to one shard, and no later frame names that shard. The Hello and the Welcome carry the shard in the
- * header's field `sublog`. A build without shards refuses every frame in which that field is not 0, so such a build
- * cannot mistake another shard's messages for those of its own log.
+ * header's field `sublog`.
  */
 
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
+import { OLDEST_RELEASE } from '../base/releases.ts';
 import { badFrame } from './byte-reader.ts';
 import { type Codec, choice, nullable, prose, struct, type UnionOf, u16, type ValueOf } from './codec.ts';
 import { ERROR_CODE, ID, SERVER_ADDRESS, UUID } from './fields.ts';
 import { FRAME_TYPES, finishFrame, nameShard, openFrame, readHead, shardIn, startFrame } from './frame.ts';
-import { PROTOCOL_MAX, PROTOCOL_MIN } from './protocols.ts';
+
+/**
+ * A build speaks these protocol versions and all between them. A link uses the newest version that both sides speak, and
+ * builds without a common version refuse each other. CONTRIBUTING.md says how to add a version.
+ */
+export const PROTOCOL_MIN = 20;
+export const PROTOCOL_MAX = 20;
 
 /** The range of protocol versions that one side speaks, inclusive. */
 export interface ProtocolWindow {
@@ -71,10 +77,9 @@ export type Refusal = UnionOf<Pick<typeof HANDSHAKE, 'refusal'>>;
 
 const ofShard = (shard: number): OfShard => (shard === 0 ? {} : { shard });
 
-export const hello = (clusterId: string, identity: LinkIdentity, protocolMin = PROTOCOL_MIN, shard = 0): Hello => ({
+export const hello = (clusterId: string, identity: LinkIdentity, shard = 0): Hello => ({
   kind: 'hello',
   ...WINDOW,
-  protocolMin,
   clusterId,
   identity,
   ...ofShard(shard),
@@ -100,9 +105,10 @@ export function answerHello(message: Hello, clusterId: string, identity: LinkIde
   const protocol = commonProtocol(message, WINDOW);
   if (protocol === null) {
     const theirs = `${message.protocolMin} to ${message.protocolMax}`;
+    const remedy = message.protocolMax < PROTOCOL_MIN ? `; upgrade to release ${OLDEST_RELEASE} first` : '';
     return refusal(
       'WRONG_PROTOCOL',
-      `you speak protocol ${theirs}, but this side speaks ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`,
+      `you speak protocol ${theirs}, but this side speaks ${PROTOCOL_MIN} to ${PROTOCOL_MAX}${remedy}`,
     );
   }
   const anyCluster = message.identity.role === 'client' && message.clusterId === ANY_CLUSTER;

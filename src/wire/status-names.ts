@@ -1,13 +1,12 @@
 /**
- * A status travels as JSON, so the names of its fields are part of the wire format, and builds of different versions
- * must agree on them. Some fields have another name in the code than on the wire. This file translates those names: a
- * server renames the fields before it sends its status, and a client renames them back.
+ * A status travels as JSON, with the names that its fields have in the code. Release 0.3.0 understands those names, but
+ * sends some fields under others. This file renames them, and can go when that release is no longer supported.
  */
 
 import type { ClientReply } from './client-protocol.ts';
 
 /**
- * - `wire` and `code` are the field's name on the wire and its name in the code.
+ * - `wire` is the name that release 0.3.0 sends, and `code` is the name in the code.
  * - `within` is the path from the status to the object that has the field. `*` stands for every key.
  */
 const RENAMED_FIELDS = [
@@ -35,17 +34,10 @@ function renameField(value: unknown, [step, ...rest]: readonly string[], from: s
   );
 }
 
-type Naming = 'wire' | 'code';
-
-function translate(reply: ClientReply, from: Naming, to: Naming): ClientReply {
+/** Returns a reply with the field names that the code uses. A reply other than a status is returned unchanged. */
+export function withCurrentStatusNames(reply: ClientReply): ClientReply {
   if (reply.kind !== 'statusReply') return reply;
   let { status } = reply;
-  for (const field of RENAMED_FIELDS) status = renameField(status, field.within, field[from], field[to]);
+  for (const { within, wire, code } of RENAMED_FIELDS) status = renameField(status, within, wire, code);
   return { ...reply, status };
 }
-
-/** Returns a reply with the field names of the wire format. A reply other than a status is returned unchanged. */
-export const withWireStatusNames = (reply: ClientReply): ClientReply => translate(reply, 'code', 'wire');
-
-/** Returns a reply with the field names that the code uses. A reply other than a status is returned unchanged. */
-export const withCodeStatusNames = (reply: ClientReply): ClientReply => translate(reply, 'wire', 'code');

@@ -498,25 +498,6 @@ test('the list of failed timers follows new failures and dropped timers', () => 
   assert.deepEqual(listed(1), [1, 3]);
 });
 
-test('version 4 of the typed runtime keeps its lower limits for a rollback', async () => {
-  const { machine } = await Counter.ofRuntime(4);
-  const limits = ['kept-states', 'recorded-calls'].map((name) => named(name, boundsOf(machine)).limit);
-  assert.deepEqual(limits, [4, 100_000]);
-});
-
-test('version 5 of the named logs keeps its lower limits, and version 6 takes over its full tables', () => {
-  const old = new Table(5);
-  times(1000, (number) => old.setCursor('orders', `reader-${number}`));
-  times(1000, (number) => old.openGroup(`tenant-${number}`, 'mail'));
-  times(10_000, (number) => old.produce('chat', `tab-${number}`));
-  const accepts = (logs: Table) =>
-    [logs.setCursor('orders', 'more'), logs.openGroup('more', 'mail'), logs.produce('chat', 'more')].map(
-      (status) => status === STATUS.done,
-    );
-  assert.deepEqual(accepts(old), [false, false, false]);
-  assert.deepEqual(accepts(old.restarted()), [true, true, true]);
-});
-
 test('a producer that was silent for a week is forgotten only once all streams have many producers', () => {
   const logs = new Table();
   const isKnown = (table: Table, id: string) => table.produce('chat', id) === STREAM_STATUS.duplicate;

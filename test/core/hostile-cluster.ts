@@ -270,7 +270,7 @@ export class HostileCluster {
 
   #anyBatch(place: BatchPlace): Batch {
     if (this.#random.chance(0.85)) return encodeNoopBatch(place, this.#random.integer(1, 4));
-    return encodeBulkInPlace('plan', place, { dataBlob: 1, offset: 0, length: 8 }, new Uint8Array(512).subarray(504));
+    return encodeBulkInPlace(place, { dataBlob: 0, offset: 0, length: 0 }, new Uint8Array(512).subarray(512));
   }
 
   #injectFault(): void {

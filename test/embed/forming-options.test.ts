@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
@@ -104,18 +104,6 @@ test('the options for disk writes are checked before anything is created, and re
   assert.deepEqual([writeMode, settings?.maxBlockBytes], ['fdatasync', 65_536]);
   const { blocksInFlight, lingerMicros } = open.mock.calls.at(-1)!.arguments[0]!;
   assert.deepEqual([blocksInFlight, lingerMicros], [2, 50]);
-});
-
-test('a blank scribe keeps the uuid that an earlier build has stored in the folder tls', async (context) => {
-  const { peers, root, start } = await threeNodes(context);
-  const file = join(root, 'a', 'tls', 'forming.json');
-  const storageUuid = randomHex(16);
-  mkdirSync(join(root, 'a', 'tls'), { recursive: true });
-  writeFileSync(file, JSON.stringify({ schema: 1, storageUuid, sinceMillis: 1, pledges: [], address: peers[0] }));
-  const node = await start(0, { peers: peers.slice(0, 1), roles: ['scribe'] });
-  await node.started;
-  assert.equal(node.scribe!.status().storageUuid, storageUuid);
-  assert.ok(!existsSync(file));
 });
 
 test('three scribes without certificates, under a worker that has no list of peers', async (context) => {

@@ -21,6 +21,9 @@ const madeUpConfiguration = (...scribeIds: readonly string[]): WorkerStatus['con
 export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
   const { workerId = 'w1' } = given;
   return {
+    services: {},
+    kept: {},
+    bounds: [],
     workerId,
     incarnation: '00'.repeat(16),
     clusterId: 'ab'.repeat(16),
@@ -64,6 +67,8 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
 export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
   const { scribeId = 'a' } = given;
   return {
+    kept: {},
+    receivedBytes: 0,
     scribeId,
     storageUuid: uuidOf(scribeId),
     address: `${scribeId}:1`,
@@ -95,6 +100,8 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
       missing: 0,
       damaged: 0,
       repaired: 0,
+      excessBytes: 0,
+      spareBytes: 0,
       isFull: false,
       lastError: null,
     },
@@ -104,6 +111,8 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
       peers: [],
       wanted: [],
       olderWorkers: [],
+      nativeUnavailableReason: null,
+      notNativeWith: [],
       accepted: 0,
       refusals: 0,
       violations: 0,

@@ -5,7 +5,6 @@ import { EventEmitter, once } from 'node:events';
 import {
   constants,
   existsSync,
-  mkdirSync,
   readdirSync,
   readFileSync,
   readlinkSync,
@@ -284,12 +283,6 @@ test('a segment that only stays because its index was damaged is not compacted',
   await files.remove(60);
   await files.kept.sweep();
   assert.deepEqual(files.kept.victims(), []);
-});
-
-test("opening refuses a directory that has data blobs in an earlier build's layout", async () => {
-  const { files, open } = await stored();
-  mkdirSync(join(files.folder.directory, 'packs'));
-  await assert.rejects(open(), { code: 'UNSUPPORTED_FORMAT' });
 });
 
 test('an index file that has the name of another segment counts as damaged', async () => {

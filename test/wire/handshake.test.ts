@@ -11,10 +11,11 @@ import {
   type Hello,
   hello,
   type LinkIdentity,
+  PROTOCOL_MAX,
+  PROTOCOL_MIN,
   type Welcome,
 } from '../../src/wire/handshake.ts';
 import { encodeMessage } from '../../src/wire/message.ts';
-import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/wire/protocols.ts';
 import { fc } from '../harness/property.ts';
 import { handshake } from './arbitraries.ts';
 import { forge } from './frames.ts';

@@ -61,28 +61,21 @@ const archive = { url: 's3://bucket/prefix', keyId: '0123456789abcdef', retentio
 /** Golden vectors keep their names, so the vectors of synthetic load have older names. */
 const SYNTHETIC_NAMES = { batch: 'filler', request: 'fill' } as const;
 
-/** One batch of each kind. */
-function bulk(kind: 'outOfLineValue' | 'plan', length: number, content: Uint8Array) {
+function bulk(length: number, content: Uint8Array) {
   const withHeadroom = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), content]).subarray(BULK_HEADROOM_BYTES);
-  if (kind === 'outOfLineValue') toggleSalt(pieceIn(withHeadroom).sums, 42, 0);
-  return encodeBulkInPlace(kind, place(7, 42), { dataBlob: 42, offset: 0, length }, withHeadroom);
+  toggleSalt(pieceIn(withHeadroom).sums, 42, 0);
+  return encodeBulkInPlace(place(7, 42), { dataBlob: 42, offset: 0, length }, withHeadroom);
 }
 
-const OUT_OF_LINE_VALUE = bulk('outOfLineValue', 4096, [...encodePieces([Buffer.from('a photo')])][0]!);
+const OUT_OF_LINE_VALUE = bulk(4096, [...encodePieces([Buffer.from('a photo')])][0]!);
 const head = new EntryWriter();
 head.append(Buffer.from('PUT a'));
 head.addPlace(0)({ dataBlob: 42, offset: 0, length: 7 });
 
-/** The content of a plan, as earlier builds logged it. */
-const PLAN = Buffer.from(
-  '000400000068656164015a000000000000001e000000001000000304100000010e4a000229000000000000000200000005000000',
-  'hex',
-);
-
+/** One batch of each kind. */
 export const BATCHES = {
   outOfLineValue: OUT_OF_LINE_VALUE,
   stub: OUT_OF_LINE_VALUE.stub!,
-  plan: bulk('plan', PLAN.length, PLAN),
   'command-with-out-of-line-value': encodeBatch({
     ...place(7, 43),
     kind: 'command',
@@ -327,7 +320,6 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
     ],
     mac: Buffer.alloc(32, 0xab),
   },
-  awaitDataBlob: { kind: 'awaitDataBlob', request: 6, dataBlob: 42, plan: { index: 43, term: 7 } },
   releaseDataBlobs: { kind: 'releaseDataBlobs', request: 6, ids: [7, 41] },
   useReserve: { kind: 'useReserve', request: 6, dataBlob: 41 },
   pinChunks: { kind: 'pinChunks', request: 6, chunks: CHUNKS },

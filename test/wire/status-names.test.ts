@@ -1,8 +1,7 @@
-/** Tests the translation of those fields of a status that have a different name on the wire than in the code. */
+/** Tests the translation of those fields of a status that release 0.3.0 sends under other names. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PROTOCOL_MAX, PROTOCOL_MIN, replyIn } from '../../src/wire/protocols.ts';
-import { withCodeStatusNames } from '../../src/wire/status-names.ts';
+import { withCurrentStatusNames } from '../../src/wire/status-names.ts';
 
 const replyWith = (status: unknown) => ({ kind: 'statusReply', request: 1, status }) as const;
 
@@ -26,14 +25,12 @@ const STATUSES = {
 };
 
 for (const [role, { wire, code }] of Object.entries(STATUSES))
-  test(`the status of a ${role} is translated in both directions`, () => {
-    const sent = replyWith(structuredClone(code));
-    for (const protocol of [PROTOCOL_MIN, PROTOCOL_MAX]) assert.deepEqual(replyIn(protocol, sent), replyWith(wire));
-    assert.deepEqual(sent.status, code, 'the server may still use its status');
-    assert.deepEqual(withCodeStatusNames(replyWith(wire)), replyWith(code));
+  test(`the status of a ${role} is understood under both names`, () => {
+    assert.deepEqual(withCurrentStatusNames(replyWith(code)), replyWith(code));
+    assert.deepEqual(withCurrentStatusNames(replyWith(wire)), replyWith(code));
   });
 
 test('a malformed status passes unchanged', () => {
   for (const status of [null, 7, ['packs'], { logs: null, services: [1] }, { logs: { storage: 'packs' } }])
-    assert.deepEqual(withCodeStatusNames(replyWith(status)), replyWith(status));
+    assert.deepEqual(withCurrentStatusNames(replyWith(status)), replyWith(status));
 });

@@ -96,7 +96,11 @@ export interface NativeJournal {
 
 /** A read-only view of a journal that another process may be writing. See native/journal/journal_view.h. */
 export interface NativeView {
-  open(directory: string, scribeId: string): Promise<(SublogState & { readonly sublog: number })[]>;
+  /** @param scribeId - The owner that the directory must have; null for any. */
+  open(
+    directory: string,
+    scribeId: string | null,
+  ): Promise<{ readonly identity: JournalIdentity; readonly sublogs: (SublogState & { readonly sublog: number })[] }>;
   read(
     sublog: number,
     index: number,

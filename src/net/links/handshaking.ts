@@ -44,7 +44,7 @@ export interface HandshakeSide {
   refused(error: ScriptoriumError): void;
 }
 
-type Greeted = Pick<Welcome, 'clusterId' | 'identity' | 'protocol'>;
+type Greeted = Pick<Welcome, 'clusterId' | 'identity'>;
 
 /** Starts the handshake on an accepted link. Returns the handlers that serve the link until the handshake ends. */
 export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
@@ -54,7 +54,7 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
     const answer = answerHello(greeting, side.clusterId, side.identity, side.shard);
     try {
       if (answer.kind === 'refusal') throw new ScriptoriumError(answer.code, answer.message);
-      const admission = side.admit(link, { ...greeting, protocol: answer.protocol });
+      const admission = side.admit(link, greeting);
       link.send(encodeHandshake(answer));
       return admission;
     } catch (error) {
@@ -64,12 +64,9 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
   });
 }
 
-/**
- * Sends Hello on a dialled link. Returns the handlers that serve the link until the handshake ends. `protocolMin` is
- * the oldest protocol version to offer.
- */
-export function dialHandshake(link: Link, side: HandshakeSide, protocolMin: number): LinkHandlers {
-  const greeting = hello(side.clusterId, side.identity, protocolMin, side.shard);
+/** Sends Hello on a dialled link. Returns the handlers that serve the link until the handshake ends. */
+export function dialHandshake(link: Link, side: HandshakeSide): LinkHandlers {
+  const greeting = hello(side.clusterId, side.identity, side.shard);
   link.send(encodeHandshake(greeting));
   return new Handshake(link, side, (frame) => side.admit(link, acceptAnswer(greeting, decodeHandshake(frame))));
 }

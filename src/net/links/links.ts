@@ -31,7 +31,6 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Configuration, Index, ScribeMember, WorkerIdentity } from '../../core/types.ts';
 import type { LinkIdentity } from '../../wire/handshake.ts';
 import { encodeMessage } from '../../wire/message.ts';
-import { entriesIn, PROTOCOL_MIN, protocolOf, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
 import { addressOf, hostAndPort, isAnyHost } from '../address.ts';
 import { ConnectionLimiter } from '../connection-limiter.ts';
 import { descriptorBudget, MIN_CONNECTIONS, shardServers } from '../descriptor-budget.ts';
@@ -41,7 +40,6 @@ import { foreignClusterIn, isFailedHandshake, isOtherSecret } from '../tls/expla
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
 import { type Admission, acceptHandshake, CLOSED_BY_STOP, dialHandshake, type HandshakeSide } from './handshaking.ts';
-import { type OlderWorker, OlderWorkers } from './older-workers.ts';
 import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
 import { checkCaller, checkServer, isOutsider, LOG_READER, type PeerRole } from './permission.ts';
 import { RateLimitedLog } from './rate-limited-log.ts';
@@ -82,7 +80,7 @@ export interface LinksHandlers {
   /** Called repeatedly while a large message from a peer is arriving, so that requests to this peer do not time out. */
   moving?(key: PeerKey): void;
   /** Called when a client has finished its handshake. Returns handlers for the client, or undefined to refuse it. */
-  client(link: Link, client: LinkIdentity, protocol: number): LinkHandlers | undefined;
+  client(link: Link, client: LinkIdentity): LinkHandlers | undefined;
 }
 
 export interface LinksOptions {
@@ -101,10 +99,7 @@ export interface LinksOptions {
   /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
   readonly copyFrames: boolean;
   readonly handlers: LinksHandlers;
-  /**
-   * Returns the newest cluster configuration that this server knows. It is used to refuse servers whose protocol
-   * version is too old for that configuration. With TLS, it is also used to refuse scribes that are not members.
-   */
+  /** Returns the newest configuration that this server knows. With TLS, scribes that are not members are refused. */
   configuration?(): Configuration | undefined;
 }
 
@@ -114,14 +109,14 @@ export interface LinksStatus {
   readonly transport: string;
   /**
    * The reason why this server cannot use native links, or null if it can. The C++ addon serves native links, and the
-   * scribes' fast path needs them. Absent if the server runs an older version of scriptorium.
+   * scribes' fast path needs them.
    */
-  readonly nativeUnavailableReason?: string | null;
+  readonly nativeUnavailableReason: string | null;
   /**
    * The ids of the peers whose link to this server is not native on one end or on both. A scribe lists only workers,
-   * and a worker lists only scribes. Absent if the server runs an older version of scriptorium.
+   * and a worker lists only scribes.
    */
-  readonly notNativeWith?: readonly string[];
+  readonly notNativeWith: readonly string[];
   /** The servers that this server has a link to, with the bytes that wait to be sent to each. */
   readonly peers: readonly {
     readonly key: PeerKey;
@@ -136,8 +131,8 @@ export interface LinksStatus {
     readonly state: WantedState;
     readonly failure: string | null;
   }[];
-  /** The workers, connected now or recently, that speak only an older protocol version than this server. */
-  readonly olderWorkers: readonly OlderWorker[];
+  /** @internal Always empty. A leader of release 0.3.0 reads this list before it creates a machine. */
+  readonly olderWorkers: readonly never[];
   /** Number of open incoming links, from both peers and clients. */
   readonly accepted: number;
   /** Number of failed handshakes, both on dialled and on accepted links. */
@@ -192,7 +187,6 @@ export class Links {
   #cancelSweep: () => void;
   #closed = false;
   readonly #rateLimitedLog: RateLimitedLog;
-  readonly #olderWorkers: OlderWorkers;
   #refusals = 0;
   #violations = 0;
   /** The number of links between a worker and a scribe that are not native. */
@@ -226,7 +220,6 @@ export class Links {
     });
     this.#clients = new ClientLimits(maxLinks);
     this.#rateLimitedLog = new RateLimitedLog(options.clock);
-    this.#olderWorkers = new OlderWorkers(options.clock);
     this.#cancelSweep = this.#sweepLater();
   }
 
@@ -280,22 +273,10 @@ export class Links {
     }
   }
 
-  /**
-   * Sends a message to a peer. Returns false if there is no open link, if the link's send queue is full, or if the
-   * peer's protocol version is too old for the message. In the last two cases the link is closed.
-   */
-  send(to: PeerKey, wanted: Message): boolean {
+  /** Sends a message to a peer. Returns false if there is no open link, or if its queue is full, which closes it. */
+  send(to: PeerKey, message: Message): boolean {
     this.uncork(); // this message must not overtake an append
-    const peer = this.#peers.get(to);
-    if (peer === undefined) return false;
-    const message = peer.isReader && wanted.kind === 'readReply' ? entriesIn(peer.protocol, wanted) : wanted;
-    return this.#understands(peer, message) && peer.link.send(this.#frameOf(message));
-  }
-
-  /** Sends an optional message. If the peer's protocol is too old for it, drops the message but keeps the link open. */
-  offer(to: PeerKey, message: Message): void {
-    const peer = this.#peers.get(to);
-    if (peer?.isReader === false && protocolOf(message) <= peer.protocol) this.send(to, message);
+    return this.#peers.get(to)?.link.send(this.#frameOf(message)) ?? false;
   }
 
   /**
@@ -313,7 +294,7 @@ export class Links {
       const links: Link[] = [];
       for (; at < sends.length && sends[at]!.message === message; at++) {
         const peer = this.#peers.get(sends[at]!.to);
-        if (peer !== undefined && this.#understands(peer, message)) links.push(peer.link);
+        if (peer !== undefined) links.push(peer.link);
       }
       if (links.length === 0) continue;
       const frame = this.#frameOf(message);
@@ -338,14 +319,6 @@ export class Links {
     if (corked === null) return;
     this.#corked = null;
     for (const [link, frames] of corked) SocketLink.sendTogether(link, frames);
-  }
-
-  /** Returns whether the peer's protocol version supports `message`. If it does not, also closes the link. */
-  #understands(peer: PeerLink, message: Message): boolean {
-    const tooNew = whyTooNew(peer.protocol, message);
-    // Closing is safe in the middle of a send, because `Link.close` does not call any handler synchronously.
-    if (tooNew !== null) peer.link.close(CLOSE_POLICY, `${tooNew.code}: ${tooNew.message}`);
-    return tooNew === null;
   }
 
   #frameOf(message: Message): Uint8Array {
@@ -441,7 +414,7 @@ export class Links {
         state,
         failure: lastFailure,
       })),
-      olderWorkers: this.#olderWorkers.all,
+      olderWorkers: [],
       accepted: this.#accepted.size,
       refusals: this.#refusals,
       violations: this.#violations,
@@ -478,19 +451,6 @@ export class Links {
     return configuration === undefined ? [] : membersOf(configuration);
   }
 
-  /** The oldest protocol version that a server must speak to understand the current configuration. */
-  get #protocolMin(): number {
-    const configuration = this.#options.configuration?.();
-    return configuration === undefined ? PROTOCOL_MIN : protocolOfConfiguration(configuration);
-  }
-
-  #whyTooOld(protocol: number): string | null {
-    const needed = this.#protocolMin;
-    return protocol < needed
-      ? `this cluster uses protocol ${needed}, you speak only ${protocol}; upgrade scriptorium`
-      : null;
-  }
-
   #accept(link: Link): LinkHandlers {
     if (this.#closed || !this.#limiter.enter(link)) {
       if (!this.#closed) this.#reportFull();
@@ -501,8 +461,8 @@ export class Links {
     this.#accepted.add(link);
     return acceptHandshake(link, {
       ...this.#side(link.remote),
-      admit: (_link, { identity, protocol }) => {
-        const admission = this.#admit(link, identity, protocol);
+      admit: (_link, { identity }) => {
+        const admission = this.#admit(link, identity);
         this.#limiter.admit(link);
         return admission;
       },
@@ -510,17 +470,15 @@ export class Links {
   }
 
   /** Decides whether to serve a caller whose handshake message is valid. Throws a ScriptoriumError to refuse it. */
-  #admit(link: Link, other: LinkIdentity, protocol: number): Admission {
+  #admit(link: Link, other: LinkIdentity): Admission {
     checkCaller(link.certified, other, this.#members);
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker does not store the log; read it from a scribe');
-    const tooOld = isReader || other.role === 'client' ? null : this.#whyTooOld(protocol);
-    if (tooOld !== null) throw new ScriptoriumError('WRONG_PROTOCOL', tooOld);
     if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.admitted + 1);
-    if (other.role !== 'client') return this.#admitPeer(link, other, protocol, null);
+    if (other.role !== 'client') return this.#admitPeer(link, other, null);
     if (link.certified?.role === 'scribe') link.isOutsider = () => isOutsider(link.certified, this.#members);
-    const handlers = this.#options.handlers.client(link, other, protocol);
+    const handlers = this.#options.handlers.client(link, other);
     if (handlers === undefined) {
       throw new ScriptoriumError('HANDSHAKE_FAILED', `this ${this.#identity.role} serves no clients`);
     }
@@ -540,19 +498,15 @@ export class Links {
         else this.#refused(wanted.address, new ScriptoriumError(code, reason), wanted);
       },
       opened: (link) =>
-        dialHandshake(
-          link,
-          {
-            ...this.#side(wanted.address, wanted),
-            admit: (_link, { identity, protocol }) => {
-              checkServer(link.certified, identity, this.#members);
-              const admission = this.#admitPeer(link, identity, protocol, wanted);
-              peer = admission.handlers;
-              return admission;
-            },
+        dialHandshake(link, {
+          ...this.#side(wanted.address, wanted),
+          admit: (_link, { identity }) => {
+            checkServer(link.certified, identity, this.#members);
+            const admission = this.#admitPeer(link, identity, wanted);
+            peer = admission.handlers;
+            return admission;
           },
-          this.#protocolMin,
-        ),
+        }),
     });
     return () => (peer === undefined ? giveUp() : peer.close(CLOSE_NORMAL, 'no longer wanted'));
   }
@@ -603,17 +557,11 @@ export class Links {
     this.#alarms.raise(FULL_PORT, 'its port has reached the limit on links', { cause, forMillis: RECURRING_MILLIS });
   }
 
-  #admitPeer(
-    link: Link,
-    other: LinkIdentity,
-    protocol: number,
-    wanted: Dialer | null,
-  ): { readonly handlers: PeerLink; begin(): void } {
+  #admitPeer(link: Link, other: LinkIdentity, wanted: Dialer | null): { readonly handlers: PeerLink; begin(): void } {
     const { clock, copyFrames, handlers, log } = this.#options;
     const peer = new PeerLink({
       ...identifyPeer(other),
       link,
-      protocol,
       wanted,
       clock,
       listensAt: other.address,
@@ -653,7 +601,6 @@ export class Links {
     this.#peersChanged();
     older?.close(CLOSE_REPLACED, 'a newer link took its place');
     this.#reportDuplicate(peer.peer);
-    if (peer.peer.role === 'worker' && !peer.isReader) this.#olderWorkers.came(peer.peer.identity, peer.protocol);
     this.#options.handlers.linkUp(peer.key, peer.peer);
   }
 
@@ -704,23 +651,20 @@ export class Links {
     if (isCovered) peer.wanted?.covered(peer.key);
     else peer.wanted?.ended(`closed: ${code} ${reason}`);
     if (!wasCurrent) return;
-    if (peer.peer.role === 'worker') this.#olderWorkers.left(peer.peer.identity);
     for (const wanted of this.#wanted.values()) wanted.peerGone(peer.key);
     this.#options.handlers.linkDown(peer.key, code === CLOSE_GOODBYE);
   }
 
   /**
-   * Schedules the periodic check of all links. It looks for silent peers, duplicate workers, outdated protocol
-   * versions, exceeded client quotas and scribes that are no longer members.
+   * Schedules the periodic check of all links. It looks for silent peers, duplicate workers, exceeded client quotas
+   * and scribes that are no longer members.
    */
   #sweepLater(): () => void {
     return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
       for (const peer of this.#peers.values()) {
         this.#reportDuplicate(peer.peer);
-        const tooOld = peer.isReader ? null : this.#whyTooOld(peer.protocol);
-        if (tooOld === null) peer.sweep();
-        else peer.close(CLOSE_POLICY, `WRONG_PROTOCOL: ${tooOld}`);
+        peer.sweep();
       }
       this.#clients.sweep();
       const members = this.#members;

@@ -12,7 +12,6 @@ import type { Peer } from '../../core/effects.ts';
 import type { Append, Message, PeerKey } from '../../core/messages.ts';
 import { livenessOf, PING, PONG } from '../../wire/frame.ts';
 import { decodeMessage, framesBatches } from '../../wire/message.ts';
-import { whyTooNew } from '../../wire/protocols.ts';
 import type { Dialer } from './dialer.ts';
 import { kindsBetween, LOG_READER, type PeerRole } from './permission.ts';
 import { TcpStatistics } from './tcp-statistics.ts';
@@ -45,7 +44,6 @@ export interface PeerLinkOptions {
   readonly key: PeerKey;
   readonly peer: Peer;
   readonly link: Link;
-  readonly protocol: number;
   readonly ownRole: PeerRole;
   /** The dialer that opened this link; null if the peer opened it. */
   readonly wanted: Dialer | null;
@@ -67,7 +65,6 @@ export class PeerLink implements LinkHandlers {
   readonly key: PeerKey;
   readonly peer: Peer;
   readonly link: Link;
-  readonly protocol: number;
   /** True if the peer is not a server but a log reader (see `LOG_READER` in permission.ts). */
   readonly isReader: boolean;
   readonly wanted: Dialer | null;
@@ -94,7 +91,6 @@ export class PeerLink implements LinkHandlers {
     this.key = options.key;
     this.peer = options.peer;
     this.link = options.link;
-    this.protocol = options.protocol;
     this.wanted = options.wanted;
     this.listensAt = options.listensAt;
     this.line = new TcpStatistics(() => options.link.counts?.() ?? null);
@@ -192,8 +188,6 @@ export class PeerLink implements LinkHandlers {
     const message = decodeMessage(
       this.#options.copyFrames && framesBatches(frame) ? keptFrame(this.link, frame) : frame,
     );
-    const tooNew = whyTooNew(this.protocol, message);
-    if (tooNew !== null) throw tooNew;
     if (this.#allowed.has(message.kind)) return message;
     throw new ScriptoriumError('BAD_FRAME', `a ${this.peer.role} may not send ${message.kind} on this link`);
   }

@@ -66,7 +66,6 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   pinChunks: OPERATORS,
   markObjectVerified: OPERATORS,
   discardObject: OPERATORS,
-  awaitDataBlob: OPERATORS,
   keepOutOfLineValues: OPERATORS,
   askSpace: OPERATORS,
   useReserve: OPERATORS,

@@ -24,10 +24,7 @@ export interface JoinAnswer extends JoinVerdict {
   readonly sharesHistory: boolean;
 }
 
-/**
- * Asks the worker at `leader` where a scribe stands. Rejects with NOT_LEADER, with WRONG_PROTOCOL if the
- * leader is older than protocol 20, or with an error of the connection.
- */
+/** Asks the worker at `leader` where a scribe stands. Rejects with NOT_LEADER, or with an error of the connection. */
 export async function askToJoin(leader: string, access: Access, request: JoinRequest): Promise<JoinAnswer> {
   const answer: Partial<JoinAnswer> = await askOnce(leader, access, { kind: 'askToJoin', ...request });
   const { isMember, isReady, why, isListed, isDispensable, sharesHistory, term, commitIndex } = answer;

@@ -13,7 +13,6 @@ import {
   type ClientCall,
   type ClientReply,
   decodeReply,
-  decodeRequest,
   encodeRequest,
   type Failure,
 } from '../../wire/client-protocol.ts';
@@ -26,8 +25,7 @@ import {
   type LinkIdentity,
   type Welcome,
 } from '../../wire/handshake.ts';
-import { PROTOCOL_MAX, whyTooNew } from '../../wire/protocols.ts';
-import { withCodeStatusNames } from '../../wire/status-names.ts';
+import { withCurrentStatusNames } from '../../wire/status-names.ts';
 import { hostAndPort, namesWorker, workerAt } from '../address.ts';
 import { checkServer } from '../links/permission.ts';
 import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';
@@ -86,8 +84,6 @@ export class Connection {
   readonly isIndirect: boolean;
   /** True if the server is a worker that shares its port with a scribe. */
   readonly sharesPort: boolean;
-  /** The newest protocol that both sides speak. */
-  readonly protocol: number;
   readonly #link: Link;
   readonly #waiting = new Map<number, Waiting>();
   /** Callers that wait for any frame from the worker, as a sign that it is alive. */
@@ -109,7 +105,6 @@ export class Connection {
     this.roundTripMillis = roundTripMillis;
     this.isIndirect = hostAndPort(welcome.identity.address ?? '') !== hostAndPort(address);
     this.sharesPort = namesWorker(welcome.identity.address ?? '');
-    this.protocol = welcome.protocol;
     this.#link = link;
     this.#givesUpSweeps = Math.ceil((responseTimeoutMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
     this.#onWorkers = onWorkers;
@@ -119,7 +114,7 @@ export class Connection {
   /** Connects to a server. Rejects with UNREACHABLE or the server's refusal. Aborting `signal` ends the attempt. */
   static open(options: ConnectionOptions, signal: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
-      const greeting = hello(options.clusterId, options.identity, undefined, options.shard);
+      const greeting = hello(options.clusterId, options.identity, options.shard);
       const failure = (code: ErrorCode, why: string) =>
         new ScriptoriumError(code, `${hostAndPort(options.address)}: ${why}`);
       const giveUp = (): void => {
@@ -176,8 +171,8 @@ export class Connection {
 
   /**
    * Sends the frames that `encode` returns for a new request number. Resolves with the reply, which may be a failure.
-   * Rejects with CONNECTION_LOST if the link ends before the reply. Rejects with UNREACHABLE, OVERLOADED, or
-   * WRONG_PROTOCOL (the server is too old) if the request could not be sent.
+   * Rejects with CONNECTION_LOST if the link ends before the reply. Rejects with UNREACHABLE or OVERLOADED if the
+   * request could not be sent.
    * @param isPooled - If true, the piece of a blob in the reply is not copied out of pooled memory. The caller should
    * pass the piece to `releaseMessage` when it is done.
    */
@@ -186,8 +181,6 @@ export class Connection {
     const request = this.#nextRequest++;
     const encoded = encode(request);
     const frames: readonly Uint8Array[] = Array.isArray(encoded) ? encoded : [encoded];
-    const tooNew = this.#whyTooNew(frames[0]!);
-    if (tooNew !== null) return Promise.reject(new ScriptoriumError(tooNew.code, `${this.address}: ${tooNew.message}`));
     if (this.#link.outboxBytes + sizeOf(frames) > MAX_QUEUED_BYTES) {
       const queued = `${this.#link.outboxBytes} bytes are queued for ${this.address}; the limit is ${MAX_QUEUED_BYTES}`;
       return Promise.reject(new ScriptoriumError('OVERLOADED', queued));
@@ -272,13 +265,6 @@ export class Connection {
     this.#fail(`the link to ${this.address} was aborted`);
   }
 
-  /** Returns an error if the server's protocol version is too old for the request in `frame`; otherwise null. */
-  #whyTooNew(frame: Uint8Array): ScriptoriumError | null {
-    // Proposals can be large and exist in every version, so they are not decoded for this check.
-    if (this.protocol === PROTOCOL_MAX || peekFrameType(frame) === FRAME_TYPES.propose) return null;
-    return whyTooNew(this.protocol, decodeRequest(frame));
-  }
-
   /** Returns a reply's frame in memory that stays valid after the link's `message` call. */
   #kept(frame: Uint8Array): Uint8Array {
     const isPiece = peekFrameType(frame) === FRAME_TYPES.blobPiece;
@@ -294,9 +280,7 @@ export class Connection {
       this.#listening.clear();
     }
     if (livenessOf(frame) !== undefined) return;
-    const reply = withCodeStatusNames(decodeReply(this.#kept(frame)));
-    const tooNew = whyTooNew(this.protocol, reply);
-    if (tooNew !== null) throw tooNew;
+    const reply = withCurrentStatusNames(decodeReply(this.#kept(frame)));
     if (reply.kind === 'workers') {
       this.#onWorkers?.(reply.addresses);
       return;

@@ -62,7 +62,7 @@ export interface LogReaderOptions extends Access {
   /** Called before each request. If it returns true, the request is small, so that it does not keep a server busy. */
   readonly isThrottled?: () => boolean;
   /**
-   * Whether bulk batches must arrive with their content (part of an out-of-line value, or a plan). If false, they may
+   * Whether bulk batches must arrive with their content (part of an out-of-line value). If false, they may
    * arrive as stubs, which lack it. The default is true for `readScribeLog`, and false for `readClusterLog`.
    */
   readonly withBulk?: boolean;

@@ -2,7 +2,6 @@
 import { isScriptoriumError } from '../../base/errors.ts';
 import { type ClientRequest, decodeRequest, encodeReply } from '../../wire/client-protocol.ts';
 import { livenessOf, PONG } from '../../wire/frame.ts';
-import { whyTooNew } from '../../wire/protocols.ts';
 import { whyForbidden } from '../links/permission.ts';
 import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
@@ -10,12 +9,10 @@ import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 /**
  * Returns the handlers for a client's link. The handlers themselves answer pings, forbidden requests, and `padding`
  * requests (filler that measures a link's speed).
- * @param protocol The link's protocol version. A request that needs a newer version closes the link.
  * @param handle Receives every other request. The request's bytes are valid only until `handle` returns.
  */
 export const answerRequests = (
   link: Link,
-  protocol: number,
   handle: (request: ClientRequest) => void,
   closed: () => void = () => {},
 ): LinkHandlers => ({
@@ -26,8 +23,6 @@ export const answerRequests = (
     }
     try {
       const request = decodeRequest(frame);
-      const tooNew = whyTooNew(protocol, request);
-      if (tooNew !== null) throw tooNew;
       const refusal = whyForbidden(link.certified, request, link.isOutsider?.());
       if (refusal !== null) link.send(encodeReply(refusal));
       else if (request.kind === 'padding') link.send(encodeReply({ kind: 'noted', request: request.request }));

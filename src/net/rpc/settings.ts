@@ -52,7 +52,7 @@ export async function overrideSettings(
 
 /**
  * Changes a server's settings until it stops. `settings` is merged into the kept settings of earlier calls. An empty
- * `settings` drops all kept settings instead. After BAD_OPTION, FORBIDDEN or WRONG_PROTOCOL, nothing was changed. After
+ * `settings` drops all kept settings instead. After BAD_OPTION or FORBIDDEN, nothing was changed. After
  * CONNECTION_LOST, the server's status shows whether the change was made.
  */
 export async function keepSettings(address: string, access: Access, settings: Settings): Promise<void> {

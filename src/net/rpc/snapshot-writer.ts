@@ -2,18 +2,15 @@
  * Stores a snapshot that is given piece by piece, and writes only the pieces that the scribes do not have yet. The
  * writer chooses between two ways to store a snapshot, which readers cannot tell apart (decision 0155):
  * - In chunks, which later snapshots share (chunk-writer.ts).
- * - As one blob. That is the way for a small state, for which chunks would only cost files and fsyncs. It is also the
- *   way while any server runs a build that cannot read chunks.
+ * - As one blob. That is the way for a small state, for which chunks would only cost files and fsyncs.
  */
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
-import { membersOf } from '../../core/quorum.ts';
 import { idOfSnapshot } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { BlockEncoder, encodedSizeOf } from '../../wire/snapshot-format.ts';
 import { packHashes, type SnapshotPiece } from '../../wire/snapshot-index.ts';
 import type { Access } from '../security.ts';
-import type { ScribeStatus, WorkerStatus } from '../status/status.ts';
 import {
   bytesOf,
   ChunkWriter,
@@ -25,9 +22,8 @@ import {
   type WriterCounts,
 } from './chunk-writer.ts';
 import { blocksOf } from './objects.ts';
-import { askQuorum, type Peer, Peers } from './peers.ts';
+import { type Peer, Peers } from './peers.ts';
 import { type Described, type ListedSnapshot, listSnapshotsOn, storeSnapshotOn } from './snapshots.ts';
-import { isScribe } from './status-queries.ts';
 
 interface Target {
   readonly peers: Peers;
@@ -50,20 +46,16 @@ export class SnapshotWriter {
   readonly reusable: Uint8Array<ArrayBuffer>;
   readonly counts: WriterCounts = { pieces: 0, reusedPieces: 0, writtenBytes: 0, reusedBytes: 0, chunks: 0 };
   readonly #target: Target;
-  /** True if the scribes have a chunked snapshot, which shows that all servers could read chunks at that time. */
-  readonly #hasUsedChunks: boolean;
   /** Null until the way to store the snapshot is chosen. */
   #writer: ChunkWriter | BlobWriter | null = null;
   /** The first pieces, which wait until it is known whether the state is small. */
   readonly #held: SnapshotPiece[] = [];
   #heldBytes = 0;
   #stored: Snapshot | null = null;
-  #isDeniedChunks = false;
 
   private constructor(target: Target, listed: readonly ListedSnapshot[], inherited: Inheritance | null) {
     const [newest = null] = listed;
     this.#target = target;
-    this.#hasUsedChunks = listed.some(({ snapshot }) => snapshot.chunked !== undefined);
     this.previous = newest && { ...newest, isWhole: newest.isWhole && inherited?.isWhole !== false };
     this.reusable = packHashes([...(inherited?.places.keys() ?? [])]);
     if (inherited !== null) this.#writer = new ChunkWriter(target.links, target.quorum, inherited, this.counts);
@@ -91,20 +83,14 @@ export class SnapshotWriter {
       const target = { peers, links: peers.at(scribes), quorum, signal };
       const listed = await listSnapshotsOn(target.links).catch(orElse([]));
       const previous = listed[0]?.snapshot;
-      const inherited =
-        previous?.chunked?.chunks.length && (await allReadChunks(target, true))
-          ? await inheritFrom(target.links, quorum, previous).catch(orElse(nothingInherited()))
-          : null;
+      const inherited = previous?.chunked?.chunks.length
+        ? await inheritFrom(target.links, quorum, previous).catch(orElse(nothingInherited()))
+        : null;
       return new SnapshotWriter(target, listed, inherited);
     } catch (error) {
       peers.close();
       throw error;
     }
-  }
-
-  /** True if the state is large, and is stored as one blob only because some server might not read chunks. */
-  get isDeniedChunks(): boolean {
-    return this.#isDeniedChunks;
   }
 
   /** Adds the next pieces. Resolves when the writer is ready for more. The caller may then reuse their memory. */
@@ -118,10 +104,7 @@ export class SnapshotWriter {
         return;
       }
       const { links, quorum } = this.#target;
-      this.#isDeniedChunks = !(await allReadChunks(this.#target, this.#hasUsedChunks));
-      this.#writer = this.#isDeniedChunks
-        ? new BlobWriter(this.#target, this.counts)
-        : new ChunkWriter(links, quorum, nothingInherited(), this.counts);
+      this.#writer = new ChunkWriter(links, quorum, nothingInherited(), this.counts);
       await this.#writer.add(this.#held.splice(0).concat(added));
     });
   }
@@ -167,32 +150,6 @@ export class SnapshotWriter {
       throw error;
     }
   }
-}
-
-/**
- * Returns whether the servers can read chunked snapshots. An older scribe could not store such a snapshot, and an older
- * worker could not start from it.
- *
- * Before the first chunked snapshot, every scribe must answer, since a scribe that is down may come back with its old
- * build. Afterwards only an answer counts against chunks, so that a failed scribe does not make snapshots expensive.
- * Workers are in no configuration, so those count that are linked to a scribe and answer.
- */
-async function allReadChunks({ peers, links }: Target, hasUsedChunks: boolean): Promise<boolean> {
-  const statusesOf = async (servers: readonly Peer[]): Promise<readonly (ScribeStatus | WorkerStatus)[]> => {
-    const statusOf = async (server: Peer) => (await server.status()).status ?? Promise.reject();
-    return (await askQuorum(servers, hasUsedChunks ? 1 : servers.length, statusOf, 0)).answers;
-  };
-  const first = await statusesOf(links);
-  const asked = first.filter(isScribe);
-  const [newest] = asked.map(({ configuration }) => configuration).sort((one, other) => other.index - one.index);
-  if (newest === undefined) return hasUsedChunks;
-  const unheardBy = (statuses: readonly ScribeStatus[]) =>
-    membersOf(newest).filter((member) => !statuses.some(({ storageUuid }) => storageUuid === member.storageUuid));
-  const others = [...unheardBy(asked), ...asked.flatMap(({ workers }) => workers)]
-    .map(({ address }) => address)
-    .filter((address) => !links.some((link) => link.address === address));
-  const all = [...first, ...(await statusesOf(peers.at(others)))];
-  return all.every(({ host }) => host.readsChunks) && (hasUsedChunks || unheardBy(all.filter(isScribe)).length === 0);
 }
 
 /** Implements the methods of `SnapshotWriter` for a snapshot in one blob, which is uploaded as the pieces come. */

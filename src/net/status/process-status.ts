@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { availableParallelism, cpus, hostname, release, totalmem } from 'node:os';
 import { systemClock } from '../../base/clock.ts';
 import { VERSION } from '../../base/version.ts';
-import { PROTOCOL_MAX } from '../../wire/protocols.ts';
+import { PROTOCOL_MAX } from '../../wire/handshake.ts';
 import { descriptorLimit } from '../descriptor-budget.ts';
 import type { Security } from '../security.ts';
 
@@ -25,8 +25,8 @@ export interface HostStatus {
   readonly node: string;
   /** The newest protocol that the server speaks. */
   readonly protocol: number;
-  /** True if the server can read snapshots that are stored in chunks. Absent in older versions, which cannot. */
-  readonly readsChunks?: true;
+  /** @internal A leader of release 0.3.0 stores a snapshot in chunks only if all servers report this. */
+  readonly readsChunks: true;
   /** The computer's clock when the server answered, in milliseconds since 1970. */
   readonly wallMillis: number;
   /** How many file descriptors the process has open, and its limit (`ulimit -n`); null if the limit is unknown. */

@@ -97,13 +97,13 @@ export function counter(name: string, help: string, value: number | readonly Met
 
 /** The part of a worker's status that comes from its services. */
 export interface ServicesStatus {
-  /** The status of each service, by its name. Absent in the status of a worker of an earlier version. */
-  readonly services?: Readonly<Record<string, ServiceStatus>>;
+  /** The status of each service, by its name. */
+  readonly services: Readonly<Record<string, ServiceStatus>>;
 }
 
 /**
- * The services whose statistics are top-level fields of a worker's status, and not under `services`. Older versions of
- * the tools expect them at the top level, so they must not move.
+ * The services whose statistics are top-level fields of a worker's status, and not under `services`. The tools of
+ * release 0.3.0 expect them at the top level, so they must not move.
  */
 export const TOP_LEVEL_STATS: readonly string[] = ['logs', 'timers', 'archive'];
 

@@ -45,17 +45,13 @@ export interface ObjectsStatus {
   readonly held: number;
   /** The total size of those objects. A chunk that several snapshots share counts once. */
   readonly bytes: number;
-  /**
-   * True if one of those objects is a snapshot in chunks, which earlier builds cannot read. Absent in older versions.
-   */
-  readonly hasChunkedSnapshot?: boolean;
   /** Up to 16 of the damaged objects. The scribe repairs them from the other scribes. */
   readonly damaged: readonly IncompleteObject[];
   /** Up to 16 of the objects that another scribe has and this scribe is still fetching. */
   readonly missing: readonly IncompleteObject[];
   /** Number of damaged objects that were replaced since this scribe started. */
   readonly repaired: number;
-  /** For older versions: the `detail` of the alarm `failing-repair`, or null if that alarm is not raised. */
+  /** The `detail` of the alarm `failing-repair`, or null if that alarm is not raised. */
   readonly lastError: string | null;
 }
 
@@ -65,16 +61,13 @@ export interface DataBlobsStatus {
   readonly held: number;
   /** The total size of those data blobs. */
   readonly bytes: number;
-  /**
-   * Bytes of data blobs that the scribe wants to delete from its disk once the archive has them; 0 without tiering.
-   * Absent in older versions.
-   */
-  readonly excessBytes?: number;
+  /** Bytes of data blobs that the scribe wants to delete from its disk once the archive has them; 0 without tiering. */
+  readonly excessBytes: number;
   /**
    * The bytes that the scribe has free for fetching cold data blobs again. A data blob is cold if the archive has it,
-   * so that the scribe may have deleted its own copy. Absent in older versions.
+   * so that the scribe may have deleted its own copy.
    */
-  readonly spareBytes?: number;
+  readonly spareBytes: number;
   /** Number of data blobs that this scribe lacks. It gets them from the other scribes. */
   readonly missing: number;
   /** Number of data blobs with blocks that this scribe cannot read. It repairs them from the other scribes. */
@@ -83,9 +76,9 @@ export interface DataBlobsStatus {
   readonly repaired: number;
   /** True if the scribe refused the last data blob for lack of space, and has deleted no data blob since. */
   readonly isFull: boolean;
-  /** The reads of data blobs that the addon has served. Absent without native links, and in older versions. */
+  /** The reads of data blobs that the addon has served. Absent without native links. */
   readonly nativeReads?: NativeReadStats;
-  /** For older versions: the `detail` of the alarm `failing-repair`, or null if that alarm is not raised. */
+  /** The `detail` of the alarm `failing-repair`, or null if that alarm is not raised. */
   readonly lastError: string | null;
 }
 
@@ -99,8 +92,8 @@ export interface IndexedConfiguration extends Configuration {
 export interface SettingsStatus {
   /** The settings that are in force now. */
   readonly settings: Settings;
-  /** The settings that `tune --apply` has set. They last until the server stops. Absent before protocol 19. */
-  readonly kept?: Settings;
+  /** The settings that `tune --apply` has set. They last until the server stops. */
+  readonly kept: Settings;
   /**
    * The settings that `tune` is trying out, or null. They expire after `leftMillis` unless `tune` renews them. The
    * server then returns to `configured`, which are its settings from startup together with `kept`.
@@ -188,9 +181,9 @@ export interface ScribeStatus extends SettingsStatus {
   readonly logBytes: number;
   /**
    * A running count of the bytes that the scribe has appended to its log, or has fetched as blobs from other scribes.
-   * The difference between two readings shows how fast a scribe catches up. Absent if the scribe runs an older version.
+   * The difference between two readings shows how fast a scribe catches up.
    */
-  readonly receivedBytes?: number;
+  readonly receivedBytes: number;
   /**
    * The estimated size of the entries that follow the newest snapshot. The leader uses it to decide when to take the
    * next snapshot. Large out-of-line values that are still in use count only in part, as a snapshot cannot free them.
@@ -297,11 +290,6 @@ export interface SnapshotsStatus {
   readonly failures: number;
   /** The size of the log at which a snapshot is taken automatically; null if automatic snapshots are off. */
   readonly logBytes: number | null;
-  /**
-   * The index of the last large snapshot that this worker had to write in full, because some server might not have been
-   * able to read chunks. Absent if there was none since the worker started.
-   */
-  readonly unchunkedIndex?: number;
 }
 
 /** What a worker reports of itself and of the cluster. */
@@ -376,11 +364,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly digests: readonly StateDigest[];
   /** The number of client sessions in the state. Sessions make sure that a repeated call is applied only once. */
   readonly sessions: number;
-  /**
-   * The use of everything that fills up with time, as measured about a second ago. Empty in a worker's first second,
-   * and absent in older versions.
-   */
-  readonly bounds?: readonly Bound[];
+  /** The use of everything that fills up with time, as measured about a second ago. Empty in the first second. */
+  readonly bounds: readonly Bound[];
   /** The outcome of the worker's recent snapshots. */
   readonly snapshots: SnapshotsStatus;
   /** The alarms that this server has raised. `scriptorium status` derives more from the statuses of all servers. */

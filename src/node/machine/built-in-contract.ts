@@ -43,7 +43,7 @@ export interface BuiltInStateMachine extends StateMachine {
    */
   readonly handlerRevisions?: ReadonlyMap<string, number>;
   apply(command: Uint8Array, context: BuiltInEntryContext): Uint8Array | undefined;
-  /** Also gets the skipped command, which may be any bytes. A worker of an earlier version passes no command. */
+  /** Also gets the skipped command, which may be any bytes. */
   skipped?(context: EntryContext, command?: Uint8Array): void;
   /**
    * Announces the open data blob, which receives the out-of-line values of all commands until the next call of this

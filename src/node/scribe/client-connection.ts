@@ -13,7 +13,6 @@ import type { DiskTimes } from '../../net/status/status.ts';
 import type { DiskProbe } from '../../storage/journal-tools.ts';
 import { isAboutBlobs } from '../../wire/blob-protocol.ts';
 import { type ClientReply, type ClientRequest, encodeReply, type Settings } from '../../wire/client-protocol.ts';
-import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
 import type { RangeReceiver } from './blobs/range-reads.ts';
 import type { BlobService } from './blobs/service.ts';
@@ -41,13 +40,13 @@ export interface ScribeBackend extends DiskRequests {
   status(): object;
 }
 
-export function openClientConnection(link: Link, backend: ScribeBackend, protocol = PROTOCOL_MAX): LinkHandlers {
+export function openClientConnection(link: Link, backend: ScribeBackend): LinkHandlers {
   const { blobs, measureDisk, probeDisk, override } = backend;
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
   const closing = new AbortController();
 
-  const answer = (reply: ClientReply): void => void link.send(encodeReply(replyIn(protocol, reply)));
+  const answer = (reply: ClientReply): void => void link.send(encodeReply(reply));
   const refuse = (request: number, error: unknown): void => {
     const typed = isScriptoriumError(error)
       ? error
@@ -124,7 +123,7 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
     }
   };
 
-  return answerRequests(link, protocol, handle, () => {
+  return answerRequests(link, handle, () => {
     closing.abort();
     blobs.close();
   });

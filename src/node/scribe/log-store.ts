@@ -284,12 +284,12 @@ export class JournalStore implements LogStore {
     return this.#journal.readUnstamped(this.#sublog, from, maxBytes, memory);
   }
 
-  /** Like `readBytes`, but leaves out the content of out-of-line values and plans. See `Journal.readStubs`. */
+  /** Like `readBytes`, but leaves out the content of out-of-line values. See `Journal.readStubs`. */
   readStubs(from: Index, maxBytes: number): Promise<Uint8Array> {
     return this.#journal.readStubs(this.#sublog, from, maxBytes);
   }
 
-  /** Finds the first batch in this range that carries an out-of-line value or a plan. See `Journal.findBulk`. */
+  /** Finds the first batch in this range that carries an out-of-line value. See `Journal.findBulk`. */
   findBulk(from: Index, to: Index): BatchLocation | undefined {
     return this.#journal.findBulk(this.#sublog, from, to);
   }

@@ -31,6 +31,7 @@ import {
   type ScribeMember,
 } from '../../core/types.ts';
 import { Links } from '../../net/links/links.ts';
+import { LOG_READER } from '../../net/links/permission.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
 import type { Access } from '../../net/security.ts';
 import type { ScribeStatus, ShardSummary } from '../../net/status/status.ts';
@@ -375,11 +376,11 @@ export class ScribeLog implements HostedLog {
         linkDown: (from) => this.#linkDown(from),
         message: (from, message) => this.#receive(from, message),
         moving: (from) => this.#driver.step({ kind: 'moving', from }),
-        client: (link, client, protocol) => {
+        client: (link, client) => {
           const blobs = new BlobService(this.#blobs, client.id === REPAIRING_SCRIBE);
           const backend = { ...diskRequests, blobs, status: () => this.status() };
           this.#blobs.nativeReads?.serve(link);
-          return openClientConnection(link, backend, protocol);
+          return openClientConnection(link, backend);
         },
       },
     });
@@ -387,7 +388,7 @@ export class ScribeLog implements HostedLog {
 
   #linkUp(from: PeerKey, peer: Peer): void {
     this.#host.metrics.history.linkUp(from, peer);
-    if (peer.role === 'worker') this.#host.timeSignal.tell(this.#links, from);
+    if (peer.role === 'worker' && peer.identity.workerId !== LOG_READER) this.#host.timeSignal.tell(this.#links, from);
     this.#driver.step({ kind: 'linkUp', from, peer });
     this.#blobs.missed();
   }

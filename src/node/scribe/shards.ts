@@ -9,7 +9,6 @@
  */
 import { FAILED_SHARD } from '../../base/alarms/kinds.ts';
 import { systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { assert } from '../../core/assert.ts';
 import { planShardLogs, type ShardStage, type ShardStep, stageOf } from '../../core/scribe/shard-logs.ts';
@@ -55,7 +54,6 @@ export class ScribeShards implements OtherShards {
   #cancelRetry: (() => void) | null = null;
 
   /**
-   * Throws UNSUPPORTED_FORMAT if the journal has a log that is not a shard's.
    * @param first The log of shard 0.
    * @param withFolder The shards that have a folder of blobs. A crash may have left the folder of a deleted shard.
    */
@@ -67,13 +65,6 @@ export class ScribeShards implements OtherShards {
       if (shard !== CLUSTER_SUBLOG) this.#stages.set(shard, stageOf(host.journal.sublog(shard)));
     this.#found = new Set(this.#stages.keys());
     this.#findDeleted(withFolder);
-    // Early builds kept their snapshots in a second log, which had no term.
-    const hasNeverHadMachines = first.configuration.nextShard === undefined && first.membershipState !== 'unsure';
-    if (hasNeverHadMachines && [...this.#stages.values()].includes('unbegun'))
-      throw new ScriptoriumError(
-        'UNSUPPORTED_FORMAT',
-        `${host.directory} holds a log that belongs to no shard, which only an earlier build supports; use that build`,
-      );
     this.#plan();
     host.closing.addEventListener('abort', () => this.#cancelRetry?.());
   }

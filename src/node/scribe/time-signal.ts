@@ -30,7 +30,7 @@ export class TimeSignal {
    * votes of a quorum also knows the clocks of that quorum.
    */
   tell(links: Links, worker: PeerKey): void {
-    links.offer(worker, { kind: 'time', wallMillis: systemClock.wallMillis() });
+    links.send(worker, { kind: 'time', wallMillis: systemClock.wallMillis() });
   }
 
   remove(links: Links): void {

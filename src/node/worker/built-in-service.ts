@@ -42,7 +42,7 @@ export interface BuiltInService extends Service {
   /**
    * Called with each batch when this worker learns that it is committed, if the service is running then. Clients'
    * writes wait for this hook, so it must be quick. The hook must not call the worker, and must copy any bytes that it
-   * keeps. A batch of the kind `outOfLineValue` or `plan` may be a stub, which is the batch without its content.
+   * keeps. A batch of the kind `outOfLineValue` may be a stub, which is the batch without its content.
    */
   batchCommitted?(batch: Batch): void;
   /**

@@ -2,7 +2,6 @@
  * Checks a requested change of the cluster's configuration, and then passes it to `Members`. It enforces these rules:
  *
  * - A scribe or an archive is not removed while it holds data blobs that have too few other copies.
- * - No configuration is appended that one of the cluster's servers is too old to read.
  * - Only shard 0 changes its members on request. The other shards follow it (R35).
  * - A working scribe is not removed while a shard that lags behind shard 0 relies on it (R36).
  */
@@ -10,17 +9,13 @@
 import { ScriptoriumError } from '../../base/errors.ts';
 import { isSingleEntryChange, keepsStore, type MembershipChange, planChange } from '../../core/membership.ts';
 import { scribeKey } from '../../core/messages.ts';
-import { membersOf } from '../../core/quorum.ts';
 import { laggingShards, whyShardsKeep } from '../../core/shard-lag.ts';
 import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
-import type { Links } from '../../net/links/links.ts';
 import { awaitReplicated, dataBlobsOnlyOn, dataBlobsOnNoScribe } from '../../net/rpc/data-blobs.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
+import { askEach, scribeIn } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
-import { serversLackingProtocol } from '../../net/status/protocols.ts';
 import { shardReportsIn } from '../../net/status/shard-reports.ts';
-import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
 import type { ColdTier } from './built-in-service.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
@@ -41,7 +36,6 @@ export async function changeMembers(
   driver: WorkerDriver,
   members: Members,
   access: Access,
-  links: Pick<Links, 'status'>,
   cold: ColdTier | null,
   change: MembershipChange,
   begin?: () => void,
@@ -66,10 +60,6 @@ export async function changeMembers(
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
   }
-  if ('member' in change) await checkNewEnough(change.member, driver, access);
-  // No other shard can exist before all servers speak the protocol of shards.
-  const protocol = isFirstShard ? protocolNewlyNeeded(driver, change) : null;
-  if (protocol !== null) await checkAllSpeak(protocol, driver, access, links);
   if (change.kind === 'archive' && driver.core.role === 'leader') {
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
@@ -133,48 +123,4 @@ function stillNeeded(archive: ArchiveSetting | undefined): ScriptoriumError {
     'CHANGE_REFUSED',
     `some old records of named logs may exist only in the archive ${archive?.url}, so its URL and key cannot be changed; ${first}try again when \`status\` shows that the records are back on the scribes; if they do not fit, trim those logs or give the scribes larger disks`,
   );
-}
-
-/** Returns the protocol version that all servers must speak after `change`; null if the change does not raise it. */
-function protocolNewlyNeeded({ core }: WorkerDriver, change: MembershipChange): number | null {
-  if (core.role !== 'leader') return null;
-  const { configuration } = core.configuration;
-  const plan = planChange(configuration, change);
-  if (plan.kind !== 'append') return null;
-  const needed = protocolOfConfiguration(plan.configuration);
-  return needed > protocolOfConfiguration(configuration) ? needed : null;
-}
-
-/** Rejects with CHANGE_REFUSED unless all servers speak `protocol`. An older server could no longer read the log. */
-async function checkAllSpeak(
-  protocol: number,
-  driver: WorkerDriver,
-  access: Access,
-  links: Pick<Links, 'status'>,
-): Promise<void> {
-  const addresses = membersOf(driver.core.configuration.configuration).map(({ address }) => address);
-  const scribes = (await askEach(addresses, access)).flatMap((asked) => scribeIn(asked) ?? []);
-  const behind = serversLackingProtocol(protocol, driver.core.configuration.configuration, scribes, links.status());
-  if (behind.length === 0) return;
-  const remedy = 'the change is possible once each silent server is back, and each older server is upgraded';
-  throw new ScriptoriumError(
-    'CHANGE_REFUSED',
-    `all servers must confirm that they speak protocol ${protocol}, but ${behind.join(', ')}; ${remedy}`,
-  );
-}
-
-/**
- * Refuses to add a scribe whose protocol version is too old to read the log, because it would never catch up. A scribe
- * that does not answer may be added: it gets no vote until it has caught up.
- */
-async function checkNewEnough(
-  { scribeId, address }: ScribeMember,
-  { core }: WorkerDriver,
-  access: Access,
-): Promise<void> {
-  const needed = protocolOfConfiguration(core.configuration.configuration);
-  const status = needed > PROTOCOL_MIN && core.role === 'leader' ? await scribeStatus(address, access) : null;
-  if (status === null || status.host.protocol >= needed) return;
-  const why = `scribe ${scribeId} speaks protocol ${status.host.protocol}, but this cluster uses ${needed}`;
-  throw new ScriptoriumError('CHANGE_REFUSED', `${why}; upgrade it, then try again`);
 }

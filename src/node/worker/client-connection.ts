@@ -27,7 +27,6 @@ import {
   MAX_RESULTS_BYTES,
   type Settings,
 } from '../../wire/client-protocol.ts';
-import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { fitResults } from '../../wire/results.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
@@ -104,7 +103,7 @@ export interface ClientBackend {
   watchWorkers(listener: (addresses: readonly string[]) => void): () => void;
 }
 
-export function openClientConnection(link: Link, backend: ClientBackend, protocol = PROTOCOL_MAX): LinkHandlers {
+export function openClientConnection(link: Link, backend: ClientBackend): LinkHandlers {
   let outstanding = 0;
   /** How many of the unanswered requests are queries. */
   let queries = 0;
@@ -120,7 +119,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
   const answer = (reply: ClientReply): void => {
     outstanding--;
-    link.send(encodeReply(replyIn(protocol, reply)));
+    link.send(encodeReply(reply));
   };
   const refuse = (request: number, error: unknown): void => {
     // An unexpected error does not tell whether the command took effect, so report the outcome as unknown.
@@ -287,7 +286,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     }
   };
 
-  return answerRequests(link, protocol, handle, () => {
+  return answerRequests(link, handle, () => {
     unwatch();
     valueReceiver.release();
     closing.abort();

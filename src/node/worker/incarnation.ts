@@ -98,7 +98,7 @@ export class WorkerIncarnation {
         linkDown: (from, hasSaidGoodbye) => this.#linkDown(from, hasSaidGoodbye),
         message: (from, message) => this.#receive(from, message),
         moving: (from) => this.#driver?.step({ kind: 'moving', from }),
-        client: (link, _client, protocol) => openClientConnection(link, this.#backend(), protocol),
+        client: (link) => openClientConnection(link, this.#backend()),
       },
     });
     this.#recovery = new StateRecovery({
@@ -354,7 +354,7 @@ export class WorkerIncarnation {
     const { configuration } = this.#driver!.core;
     const peer = this.#peers.get(to);
     if (peer?.role === 'scribe' && isVoter(configuration.configuration, peer.storageUuid))
-      this.#links.offer(to, { kind: 'configurationNotice', term: FIRST_TERM, configuration, committed: false });
+      this.#links.send(to, { kind: 'configurationNotice', term: FIRST_TERM, configuration, committed: false });
   }
 
   /** Addresses of the other workers; empty unless this worker leads. */
@@ -371,7 +371,7 @@ export class WorkerIncarnation {
   #changeMembers(change: MembershipChange, begin?: () => void): Promise<void> {
     if (this.#driver === null || this.#members === null) return Promise.reject(this.#notBegun());
     const cold = this.#jobs?.services.coldTier() ?? null;
-    return changeMembers(this.#driver, this.#members, this.#options.access, this.#links, cold, change, begin);
+    return changeMembers(this.#driver, this.#members, this.#options.access, cold, change, begin);
   }
 
   #backend(): ClientBackend {

@@ -45,7 +45,7 @@ export async function signUnderNewSecret(peering: Peering, volume: Volume, forma
   }
 }
 
-/** Returns the recorded authorities. A damaged record counts as empty, like the record that earlier versions wrote. */
+/** Returns the recorded authorities. A damaged record counts as empty. */
 const authoritiesIn = (path: string): Promise<X509Certificate[]> =>
   readFile(path, 'utf8').then(
     (text) => {

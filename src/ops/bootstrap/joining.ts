@@ -15,20 +15,15 @@
 import { LOST_QUORUM, NOT_A_MEMBER } from '../../base/alarms/kinds.ts';
 import { systemClock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
-import type { MembershipChange } from '../../core/membership.ts';
-import { failureTolerance, isMember, membersOf, votersOf } from '../../core/quorum.ts';
+import { failureTolerance, membersOf, votersOf } from '../../core/quorum.ts';
 import { describeLag, laggingShards } from '../../core/shard-lag.ts';
 import { shardNumbered } from '../../core/shards.ts';
-import type { Configuration, ScribeMember } from '../../core/types.ts';
 import { askToJoin, type JoinAnswer } from '../../net/rpc/ask-to-join.ts';
 import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
-import { reaches } from '../../net/status/zones.ts';
-import { Client } from '../../node/client/client.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { ClusterView } from '../../node/worker/health/cluster-view.ts';
-import { SINCE } from '../../wire/protocols.ts';
-import { type Contacts, findLeader, type Leader } from '../operator/control/members.ts';
+import { type Contacts, findLeader } from '../operator/control/members.ts';
 import { beginDiscarding, foreignFilesIn } from './discarding.ts';
 import type { PeerWaiter } from './peer-waiter.ts';
 import { shardThatNeeds } from './spare-disk.ts';
@@ -39,8 +34,6 @@ const CHECK_MILLIS = 2000;
 const HELD_MILLIS = 500;
 /** How long a scribe may be no member before it raises an alarm. An ordinary admission takes less time. */
 const ALARM_MILLIS = 5000;
-/** How long a request to an older leader waits for the change. After a timeout, the leader continues the change. */
-const DEADLINE_MILLIS = 3000;
 const COPYING = 'the scribe is copying the log';
 const REMOVED = 'this scribe was removed from the cluster';
 const UNLISTED = 'this node serves calls, but gets no vote unless most voters have its address among their peers';
@@ -165,14 +158,7 @@ export class Joining {
       // A scribe that was started without its peers, or with a stale list, knows others only from its configuration.
       const configured = membersOf(status.configuration).map((it) => it.address);
       const contacts = { ...listed, scribes: [...new Set([...listed.scribes, ...configured])] };
-      if (this.#leader === null) {
-        const leader = await findLeader(contacts, 0);
-        if (leader.status.host.protocol < SINCE.frames.askToJoin!) {
-          this.#hold = null;
-          return state === 'ok' ? null : await askOlderLeader(leader, status, this.#isNewcomer, contacts, signal);
-        }
-        this.#leader = leader.address;
-      }
+      this.#leader ??= (await findLeader(contacts, 0)).address;
       const { committed } = this.#options.scribe.past;
       const answer = await askToJoin(this.#leader, contacts, { member, isNewcomer: this.#isNewcomer, committed });
       signal.throwIfAborted();
@@ -271,49 +257,4 @@ function whyStaysOut(
     return 'but the voters list it; take it off their peers and stop it, or restart it to make it join again';
   if (!isDispensable && shardLag !== undefined) return `and keeps its old data, because ${shardLag}`;
   return isDispensable ? null : 'and keeps its old data until a quorum of the voters is known to have all data';
-}
-
-/**
- * A leader below protocol 20 has no reconciler, and expects a newcomer to request its own membership change. Without
- * this, an upgrade that gives each node a blank disk could never begin. Returns what the scribe waits for.
- */
-async function askOlderLeader(
-  leader: Leader,
-  { scribeId, storageUuid, address, peers }: ScribeStatus,
-  isNewcomer: boolean,
-  { clusterId, security }: Contacts,
-  signal: AbortSignal,
-): Promise<string> {
-  const { configuration } = leader.status;
-  if (isMember(configuration, storageUuid)) return COPYING;
-  if (!isNewcomer) return `${REMOVED}, and can join again once the leader has been upgraded`;
-  const change = changeForOlderLeader({ scribeId, storageUuid, address }, configuration);
-  const silent = configuration.scribes.find(
-    (voter) => !reaches(leader.status, voter.storageUuid) && !peers?.includes(voter.address),
-  );
-  if (change.kind === 'add' && silent !== undefined)
-    return (
-      `the leader runs an older version, which does not replace the silent voter ${silent.scribeId} by itself; ` +
-      `upgrade the leader, or run \`members replace --id ${silent.scribeId} --non-voter ${address}\``
-    );
-  if (
-    change.kind === 'replace' &&
-    configuration.scribes.some((voter) => voter.address === address && reaches(leader.status, voter.storageUuid))
-  )
-    return `scribe ${change.scribeId} had this address, and its disk still answers`;
-  await using client = await Client.connect({ workers: [leader.address], clusterId, tls: security });
-  await client.changeMembers(change, { deadlineMillis: DEADLINE_MILLIS, signal });
-  return COPYING;
-}
-
-/** Returns the next change that makes the newcomer `own` a member, in the place of any disk that had its address. */
-export function changeForOlderLeader(own: ScribeMember, configuration: Configuration): MembershipChange {
-  const [former, joining] = [configuration, configuration.target].map((set) =>
-    set?.scribes.find(({ address }) => address === own.address),
-  );
-  // An earlier disk at this address was lost while it was being added. That change can never complete.
-  if (joining !== undefined && joining.storageUuid !== former?.storageUuid)
-    return { kind: 'remove', scribeId: joining.scribeId };
-  if (former !== undefined) return { kind: 'replace', scribeId: former.scribeId, member: own };
-  return { kind: 'add', member: own };
 }

@@ -7,7 +7,6 @@
  * signing, and `has-secret` says that the node has been started with a secret. changed-secret.ts fills `has-secret`.
  */
 import { existsSync } from 'node:fs';
-import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -64,8 +63,6 @@ export async function runWithoutSecret(
   } catch (error) {
     unlessFull(error);
   }
-  // Remove the empty folder `tls` that earlier builds have left, or the command line would look for certificates there.
-  await rmdir(join(directory, 'tls')).catch(() => {});
 }
 
 /**

@@ -91,8 +91,6 @@ export function notOwn({ names }: Peering, { directory }: LocalVolume, why: stri
  * the file's folder is exempt from that rule.
  */
 const recordIn = (directory: string): string => join(directory, BOOTSTRAP_FOLDER, 'forming.json');
-/** Returns where earlier builds kept that file. Nothing is written there, because `tls` may be read-only. */
-const earlierRecordIn = (directory: string): string => join(directory, 'tls', 'forming.json');
 
 /**
  * Returns the identity and configuration of the journal in the directory, or null if the directory is blank.
@@ -110,7 +108,6 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
   });
   if (offline === null) return null;
   try {
-    if (existsSync(earlierRecordIn(directory))) await removeFile(earlierRecordIn(directory));
     if (existsSync(dirname(recordIn(directory)))) await removeFile(recordIn(directory));
     const { configurations, logStart, tail } = await new JournalStore(offline.journal, CLUSTER_SUBLOG).recover(null);
     const newest = configurations.at(-1) ?? (await offline.objects()).atStart(logStart.index)?.configuration;
@@ -219,8 +216,8 @@ function banOf({ neverForm }: Volume, certified: CertifiedName | undefined): For
  * 2. We would then format the directory with that uuid, although we have forgotten the votes on the lost disk.
  */
 async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
-  const path = [recordIn(localVolume.directory), earlierRecordIn(localVolume.directory)].find((it) => existsSync(it));
-  const record = path === undefined ? null : await readRecord(path);
+  const path = recordIn(localVolume.directory);
+  const record = existsSync(path) ? await readRecord(path) : null;
   if (record?.address === localVolume.own.address) return record;
   // The directory may have moved here, or a peer may be using the same directory right now.
   const former = peering.others.find(({ address }) => address === record?.address);

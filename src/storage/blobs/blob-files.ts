@@ -414,12 +414,6 @@ export class BlobFiles {
       this.#copies.set(id, Object.assign(new Copy(isSound ? blocks : 0), { isDamaged: !isSound }));
     }
     const beside = (await unlessAbsent(readdir(this.folder.directory))) ?? [];
-    // Earlier builds kept data blobs in the folder `packs`, which this build cannot read.
-    if (beside.includes('packs'))
-      throw new ScriptoriumError(
-        'UNSUPPORTED_FORMAT',
-        `${this.folder.directory}/packs was written by an earlier build; run that build on this directory`,
-      );
     const isDead = deadBy(this.catalog);
     await this.kept.load(names, beside, (run) => !isDead(run.dataBlob) && this.#takes(run));
   }

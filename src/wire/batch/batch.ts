@@ -8,7 +8,7 @@
  *   56 section: exactly `count` entries, encoded as in entries.ts
  *
  * Two kinds of batches have a special section. A no-op batch stores a single entry, but occupies `count` indexes of the
- * log. A bulk batch holds part of an out-of-line value, or a plan of an earlier build, in the format of bulk.ts.
+ * log. A bulk batch holds part of an out-of-line value, in the format of bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
@@ -19,7 +19,6 @@ import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
 import {
   type Batch,
   type BatchKind,
-  type BulkKind,
   type CodeUpgrade,
   type Configuration,
   type DataBlobRange,
@@ -67,7 +66,10 @@ const SECTION_BYTES_OFFSET = 44;
 const SECTION_CRC_OFFSET = 48;
 const HEADER_CRC_OFFSET = 52;
 const TWO_32 = 2 ** 32;
-/** Kinds of batches. A batch header stores its kind as a position in this list, so add new kinds only at the end. */
+/**
+ * Kinds of batches. A batch header stores its kind as a position in this list, so add new kinds only at the end.
+ * Position 7 was in use before release 0.3.0, so the next kind must have position 8.
+ */
 const KINDS: readonly BatchKind[] = [
   'noop',
   'command',
@@ -76,7 +78,6 @@ const KINDS: readonly BatchKind[] = [
   'codeUpgrade',
   'synthetic',
   'outOfLineValue',
-  'plan',
 ];
 const SKIP_BYTES = 8;
 const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
@@ -141,7 +142,8 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
  * @param at The batch's term, index and timestamp.
  * @param place Where the content belongs in a data blob.
  */
-export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: DataBlobRange, content: Uint8Array): Batch {
+export function encodeBulkInPlace(at: BatchPlace, place: DataBlobRange, content: Uint8Array): Batch {
+  const kind = 'outOfLineValue';
   assert(content.byteOffset >= STUB_BYTES, 'there is room for the headers in front of bulk content');
   const bytes = Buffer.from(
     content.buffer as ArrayBuffer,
@@ -271,7 +273,7 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes: bytes.subarray(offset, end) };
   checkSense(batch);
   if (isBulk(kind))
-    return withStub(Object.assign(batch, { place: asBadBatch(() => readBulkHead(kind, batchSection(batch.bytes))) }));
+    return withStub(Object.assign(batch, { place: asBadBatch(() => readBulkHead(batchSection(batch.bytes))) }));
   if (kind === 'noop' && sectionBytes > ENTRY_HEADER_BYTES)
     return Object.assign(batch, { restored: readRestoreMark(batch) });
   const note = kind === 'synthetic' && count === 1 ? noteIn(batchSection(batch.bytes)) : undefined;

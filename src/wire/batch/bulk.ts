@@ -7,19 +7,16 @@
  * - the u32 CRC32C of the place;
  * - the content.
  *
- * There are two kinds of bulk batch:
- * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums. The place says where
- *   the blocks belong, and in which data blob. Each block's checksum is XORed with a salt that depends on the block's
- *   position (`toggleSalt` in blob.ts).
- * - `plan`: earlier builds wrote this kind, to have the scribes assemble a data blob (decision 0158). It is still
- *   stored and replicated, but nothing reads its content. The place has the data blob's id and the content's length.
+ * The batch has the kind `outOfLineValue`. Its content is a piece, which is a run of 4 KiB blocks and their checksums.
+ * The place says where the blocks belong, and in which data blob. Each block's checksum is XORed with a salt that
+ * depends on the block's position (`toggleSalt` in blob.ts).
  *
  * An `outOfLineValue` batch with the data blob id 0 and no content is special. It closes the data blob that currently
  * receives out-of-line values.
  */
 import { crc32c } from '../../base/addon/addon.ts';
 import { assert } from '../../core/assert.ts';
-import type { BulkKind, DataBlobRange } from '../../core/types.ts';
+import type { DataBlobRange } from '../../core/types.ts';
 import { BLOB_BLOCK_BYTES, pieceBytesOf } from '../blob.ts';
 import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
 import { putU32 } from '../byte-writer.ts';
@@ -50,7 +47,7 @@ export function putBulkHead(section: Uint8Array, place: DataBlobRange): void {
 }
 
 /** Decodes the `place` field from the section of a bulk batch or a stub. Throws BAD_FRAME for a malformed section. */
-export function readBulkHead(kind: BulkKind, section: Uint8Array): DataBlobRange {
+export function readBulkHead(section: Uint8Array): DataBlobRange {
   const reader = new ByteReader(section, ENTRY_HEADER_BYTES);
   const place = DATA_BLOB_RANGE.read(reader);
   const { offset, length } = place;
@@ -58,8 +55,8 @@ export function readBulkHead(kind: BulkKind, section: Uint8Array): DataBlobRange
     reader.u32() === crc32c(section, ENTRY_HEADER_BYTES, CHECKSUM_OFFSET) &&
     u32At(section, 0) === section.length - ENTRY_HEADER_BYTES &&
     offset + length <= MAX_DATA_BLOB_BYTES &&
-    (kind === 'plan' || (offset | length) % BLOB_BLOCK_BYTES === 0) &&
-    [0, kind === 'plan' ? length : pieceBytesOf(length / BLOB_BLOCK_BYTES)].includes(section.length - BULK_HEAD_BYTES);
+    (offset | length) % BLOB_BLOCK_BYTES === 0 &&
+    [0, pieceBytesOf(length / BLOB_BLOCK_BYTES)].includes(section.length - BULK_HEAD_BYTES);
   if (!isSound) throw badFrame('the place in a bulk batch does not match its content');
   return place;
 }

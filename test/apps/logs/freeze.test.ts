@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
 import { OPERATION, type Operation } from '../../../src/apps/logs/format/operations.ts';
-import createNamedLogs, { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
+import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { Producers } from '../../../src/apps/logs/state/producers.ts';
 import { hashOfProducer, ROW } from '../../../src/apps/logs/state/snapshot/rows.ts';
 import { LogTable } from '../../../src/apps/logs/state/table.ts';
@@ -56,23 +56,6 @@ test('any change that the copy on write misses fails the snapshot, and the opera
   }
   assert.deepEqual([...failed].sort(), ['the consumer groups', 'the data blobs', 'the named logs', 'the streams']);
   assert.equal(kinds.size, 15);
-});
-
-test('version 5 does not freeze, and its snapshots are restored by both versions', () => {
-  const { next } = new RandomOperations(new Random(3), false);
-  const create = factoryOfVersion(5);
-  let machine = create();
-  assert.equal(machine.freeze!(), null);
-  for (let round = 0; round < 10; round++) {
-    for (let left = 200; left > 0; left--) next(machine)(machine);
-    const restored = create();
-    restored.restore!(machine.snapshot!());
-    assert.deepEqual(observeLogs(restored), observeLogs(machine));
-    machine = restored;
-    const upgraded = createNamedLogs();
-    upgraded.restore!(machine.snapshot!());
-    new FrozenSnapshots().take(upgraded.freeze!()!);
-  }
 });
 
 test('the checksum of the producers follows an eviction', () => {

@@ -1,10 +1,16 @@
 /** Tests the state machine of named logs: against a model made of lists, across snapshots, and with malformed input. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import { mock, test } from 'node:test';
 import type { AppendOptions, NamedLog } from '../../../src/apps/logs/client/named-log.ts';
 import { encodeOperation, OPERATION } from '../../../src/apps/logs/format/operations.ts';
 import { fc } from '../../harness/property.ts';
 import { LocalLogs } from './local-logs.ts';
+
+// Two clients must choose the same ids for their lanes, or the snapshots of their logs could not be compared.
+mock.method(crypto, 'randomBytes', (bytes: number) => Buffer.alloc(bytes, 1));
+syncBuiltinESMExports();
 
 const NAMES = ['a', 'b', 'c'] as const;
 

@@ -6,7 +6,6 @@ import type { NamedLog } from '../../../src/apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { decodeAnswers, encodeOperation, OPERATION, STATUS } from '../../../src/apps/logs/format/operations.ts';
 import { MAX_LANES } from '../../../src/apps/logs/state/lanes.ts';
-import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
@@ -25,7 +24,7 @@ interface Pending {
   fail(code: 'MEMORY_FULL' | 'DEADLINE_EXCEEDED'): void;
 }
 
-/** Returns named logs that have already asked the cluster whether it accepts sequence marks. */
+/** Returns named logs whose commands the test answers. */
 async function connect(local = new LocalLogs()) {
   const pending: Pending[] = [];
   const propose: LogService['propose'] = (command, options) =>
@@ -45,8 +44,6 @@ async function connect(local = new LocalLogs()) {
     for (await nextTurn(); pending.length > 0; await nextTurn()) pending.shift()!.answer();
   };
   const logs = new NamedLogs({ ...local.service, propose });
-  for (const at of [1, 2]) void logs.log('first').append(Buffer.of(0), { at });
-  await answerAll();
   return { local, pending, answerAll, logs, log: logs.log('orders') };
 }
 
@@ -166,30 +163,7 @@ test('the lanes survive a snapshot, and the lane that was used least recently is
   assert.deepEqual([send(1, 3), send(2, 2), send(3, 2)], [STATUS.done, STATUS.outOfSequence, STATUS.done]);
 });
 
-test('version 5 refuses a mark, and so gets one command at a time', async () => {
-  const { local, log, pending, answerAll } = await connect(new LocalLogs(factoryOfVersion(5)));
-  const calls = outcomes(upTo(3).map((number) => log.append(large(number))));
-  await nextTurn();
-  assert.equal(pending.length, 1);
-  await answerAll();
-  assert.deepEqual(await calls, upTo(3));
-  const mark = { lane: 1, sequence: 1 };
-  assert.throws(() => local.apply(encodeOperation({ kind: OPERATION.acquire, log: 'a', mark })));
-});
-
-test('a client stops sending marks to a cluster that has gone back to version 5', async () => {
-  let version = 6;
-  const { local, log, answerAll } = await connect(new LocalLogs(() => factoryOfVersion(version)()));
-  version = 5;
-  local.restart(Array.from(factoryOfVersion(5)().snapshot!()));
-  for (const expected of ['COMMAND_FAILED', 1]) {
-    const calls = outcomes([log.append(large(1))]);
-    await answerAll();
-    assert.deepEqual(await calls, [expected]);
-  }
-});
-
-test('64 appends of 64 KiB take one round trip, and two for a new client', () =>
+test('64 appends of 64 KiB take one round trip, also for a new client', () =>
   simulate(async (local) => {
     const roundTripMillis = 100;
     const travel = () => new Promise<void>((resolve) => systemClock.setTimer(roundTripMillis, resolve));
@@ -203,5 +177,5 @@ test('64 appends of 64 KiB take one round trip, and two for a new client', () =>
       await Promise.all(upTo(64).map(() => log.append(Buffer.alloc(65_536))));
       return (systemClock.now() - began) / roundTripMillis;
     };
-    assert.deepEqual([await roundTripsOfBurst(), await roundTripsOfBurst()], [2, 1]);
+    assert.deepEqual([await roundTripsOfBurst(), await roundTripsOfBurst()], [1, 1]);
   }));

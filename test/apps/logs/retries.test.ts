@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import type { GroupOptions } from '../../../src/apps/logs/client/consumer-group.ts';
 import { GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
 import { Group, MAX_WAITING, MAX_WAITING_IN_ALL } from '../../../src/apps/logs/state/group.ts';
-import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
 import { hashOfWaiting } from '../../../src/apps/logs/state/snapshot/rows.ts';
 import { LogTable } from '../../../src/apps/logs/state/table.ts';
 import { type WaitingRecord, WaitingRecords } from '../../../src/apps/logs/state/waiting-records.ts';
@@ -100,25 +99,6 @@ test('a waiting record becomes a dead letter if maxDeliveries is lowered meanwhi
   await fail(1);
   await log.group('mail', { maxDeliveries: 1, deadLetter: 'failed' }).create();
   assert.deepEqual([await fail(1), await fail(1), (await group.status())?.deadLetters], ['', '', 1]);
-});
-
-test('version 5 keeps its rules, and its records follow the new rules after an upgrade', async () => {
-  let version = 5;
-  const old = new LocalLogs(() => factoryOfVersion(version)());
-  const { local, group, fail } = await withJobs(4, { maxPending: 3, maxDeliveries: 3, deadLetter: 'failed' }, old);
-  await fail(1, 500);
-  await group.receive({ max: 9 });
-  local.now += 100;
-  assert.deepEqual(
-    (await group.receive({ max: 9 })).map(({ index }) => index),
-    [2],
-    'a suspect comes alone',
-  );
-  version = 6;
-  local.restart();
-  assert.equal(await fail(9, HOUR_MILLIS), '3×2 4×1');
-  local.now += 400;
-  assert.deepEqual([await fail(9, HOUR_MILLIS), await fail(9)], ['2×3', '1×2']);
 });
 
 test('a group whose waiting records reach a bound takes only retries', () => {

@@ -10,7 +10,7 @@ import { startRig } from '../../harness/cluster.ts';
 const LONG = { deadlineMillis: 600_000 };
 const OLD = { ...NAMED_LOGS, version: NAMED_LOGS.oldestVersion };
 
-const groupOn = (worker: WorkerNode) => new NamedLogs(worker, LONG).log('jobs').group('mail', { maxPending: 2 });
+const logOn = (worker: WorkerNode) => new NamedLogs(worker, LONG).log('jobs');
 
 test('named logs keep their old version until all workers have the new one, and keep their state', async (context) => {
   const rig = await startRig(context);
@@ -20,18 +20,15 @@ test('named logs keep their old version until all workers have the new one, and 
     return worker;
   };
   const old = await start('w1', OLD);
-  await new NamedLogs(old, LONG).log('jobs').appendBatch(['a', 'b', 'c'].map((text) => Buffer.from(text)));
+  await logOn(old).appendBatch(['a', 'b', 'c', 'd'].map((text) => Buffer.from(text)));
+  await logOn(old).setCursor('mailer', 1);
   const upgraded = await start('w2', NAMED_LOGS);
-  const [held, failed] = await groupOn(upgraded).receive({ max: 3 });
-  await failed?.release({ delayMillis: 3_600_000 });
-  await held?.extend(3_600_000);
-  assert.deepEqual(await groupOn(upgraded).receive(), [], 'by the old rules, the failed record keeps the third out');
+  assert.equal(await logOn(upgraded).truncatePrefix(2), 0, 'by the old rules, a cursor does not hold its log');
 
   await start('w1', NAMED_LOGS);
   while (Number(upgraded.status().code) !== NAMED_LOGS.version) await pause(20);
-  assert.equal((await groupOn(upgraded).receive())[0]?.index, 3);
-  assert.equal(await held?.ack(), true);
+  assert.equal(await logOn(upgraded).truncatePrefix(3), 1);
 
   const restarted = await start('w1', NAMED_LOGS);
-  assert.equal((await groupOn(restarted).status())?.floor, 1);
+  assert.equal((await logOn(restarted).status()).firstIndex, 3);
 });

@@ -1,6 +1,6 @@
 /**
  * The previous version and this one serve together, under load from clients of both. The cluster is upgraded server by
- * server, rolled back, and upgraded again. Then it begins to use the new protocol. The key-value store and named logs
+ * server, rolled back, and upgraded again. The key-value store and named logs
  * run on separate scribes and workers, and a typed machine runs on embedded nodes (embedded.ts).
  *
  * The previous version is built from the history of this repository.
@@ -11,13 +11,10 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
-import { hashOfVersion } from '../../../src/node/machine/code.ts';
-import { Cluster, type ClusterOptions, initFlagsOf } from '../../../src/tools/cluster/cluster.ts';
-import { type Finished, mustRun, runCommand } from '../../../src/tools/cluster/command.ts';
+import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
+import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { SINCE } from '../../../src/wire/protocols.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { rehearseEmbedded } from './embedded.ts';
@@ -83,38 +80,20 @@ class Rolling {
     await operator.changeMembers({ kind: 'archive', archive: { url: join(cluster.directory, 'archive'), tiering } });
   }
 
-  async machineIsRefused(why: RegExp): Promise<void> {
-    await assert.rejects(this.#stage.operator.changeMembers({ kind: 'createMachine', name: 'other', shards: 1 }), {
-      code: /CHANGE_REFUSED|WRONG_PROTOCOL/,
-      outcome: 'not-executed',
-      message: why,
-    });
-  }
-
   /** With two workers, one of each version. Both lead in turn, and each starts from a snapshot of the other. */
   async bothLead(old: string, young: string): Promise<void> {
     const { previous, current } = this.#stage;
     await this.lead(old, previous, { id: young, version: current });
-    await this.machineIsRefused(new RegExp(`needs protocol ${SINCE.changes.createMachine}`));
     await this.restart(young, current);
     await this.lead(young, current, { id: old, version: previous });
     await this.restart(old, previous);
-    await this.machineIsRefused(new RegExp(`worker ${old} speaks`));
-    assert.match(
-      (await this.run(current, 'status')).stdout,
-      /not all servers speak .* a downgrade to protocol .* is possible/,
-    );
   }
 }
 
-/** Release 0.2.0, which speaks the protocols 18 and 19. */
-const PREVIOUS = 'bfe8a219';
+/** Release 0.3.0. */
+const PREVIOUS = 'c28458b5';
 
-/** The flags for small data blobs. The previous version has other names for them. */
-const SMALL_DATA_BLOBS = {
-  previous: ['--machine-options', JSON.stringify({ packing: { packBytes: 64 * 1024, packMillis: 1000 } })],
-  current: ['--flushing', JSON.stringify({ flushBytes: 64 * 1024, flushMillis: 1000 })],
-};
+const SMALL_DATA_BLOBS = ['--flushing', JSON.stringify({ flushBytes: 64 * 1024, flushMillis: 1000 })];
 const MACHINES: Readonly<Record<string, { options: ClusterOptions; workload(): Workload }>> = {
   kv: { options: {}, workload: counter },
   logs: {
@@ -131,53 +110,19 @@ async function load(name: string, compiled: string): Promise<Build> {
   return { name, program, main: await importOf('index.js'), logs: await importOf('logs.js') };
 }
 
-/** Starts a worker and a scribe of the previous version after the new protocol is in use. Both must be refused. */
-async function latecomers(cluster: Cluster, rolling: Rolling, previous: Build, current: Build): Promise<void> {
-  await cluster.process('w1').stop();
-  await rolling.start('w1', previous);
-  const told = await until(
-    'the old worker to be told',
-    () => /this cluster uses protocol[^"]*/.exec(cluster.process('w1').output)?.[0],
-  );
-  console.log(`  an old worker is told: ${told}`);
-  await rolling.restart('w1', current);
-  for (const when of ['at once', 'after the log was compacted']) {
-    if (when !== 'at once') assert.equal((await rolling.run(current, 'snapshot', 'take', '--compact')).code, 0);
-    await cluster.process('a').stop();
-    await assert.rejects(rolling.start('a', previous), (error: Error) => {
-      console.log(`  an old scribe on a new disk, ${when}, ends: ${error.message.split('\n')[0]}`);
-      return /(another|a newer) version/.test(error.message);
-    });
-    await rolling.restart('a', current);
-    const { damaged, repaired, state } = (await cluster.scribeStatus('a'))!;
-    assert.deepEqual({ damaged, repaired, state }, { damaged: [], repaired: 0, state: 'ok' });
-  }
-}
-
-/** A worker must never apply a log or a snapshot of another version of the store. */
-async function otherStoreIsRefused(cluster: Cluster, rolling: Rolling, previous: Build, current: Build): Promise<void> {
-  for (const source of ['log', 'snapshot']) {
-    await cluster.process('w2').stop();
-    if (source === 'snapshot') await rolling.lead('w1', previous, { id: 'w2', version: previous });
-    await rolling.start('w2', current);
-    const refusal = /the log is for version \d+ of key-value store, and this worker has[^"\n]*/;
-    const told = await until('the refusal', () => refusal.exec(cluster.process('w2').output)?.[0]);
-    assert.notEqual((await cluster.workerStatus('w2'))?.notReady, null, 'it must halt or end');
-    console.log(`  a new worker stops at the ${source}: ${told}`);
-  }
+/** The old version has no holds, and does not know the query with which the new `log trim` looks for them. */
+async function trimOnOldWorkers(rolling: Rolling, { logs, client }: Caller, current: Version): Promise<void> {
+  const log = new logs.NamedLogs(client).log('trimmed');
+  await log.appendBatch(['a', 'b', 'c'].map((text) => Buffer.from(text)));
+  await log.setCursor('reader', 1);
+  const { code, stdout, stderr } = await rolling.run(current, 'log', 'trim', 'trimmed', '--through', '2');
+  assert.deepEqual([code, stdout], [0, 'dropped 2 records; trimmed begins at 3\n'], stderr);
 }
 
 async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
   const { options, workload: make } = MACHINES[machine]!;
-  // A build whose `init` still creates empty clusters makes the cluster itself.
-  const help = await runCommand(process.execPath, previous.program, 'init', '--help');
-  const init: ClusterOptions['make'] = (layout) => mustRun(['init', ...initFlagsOf(layout)], previous.program);
-  const maker = help.stdout.includes('--only') ? { make: init } : {};
-  let started: Cluster | undefined;
-  const flagsOf = (): readonly string[] =>
-    machine === 'logs' ? SMALL_DATA_BLOBS[started?.program === current.program ? 'current' : 'previous'] : [];
-  await Cluster.with({ ...options, workers: 2, program: previous.program, flagsOf, ...maker }, async (cluster) => {
-    started = cluster;
+  const flagsOf = (): readonly string[] => (machine === 'logs' ? SMALL_DATA_BLOBS : []);
+  await Cluster.with({ ...options, workers: 2, program: previous.program, flagsOf }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using oldClient = await previous.main.Client.connect({ workers });
     await using operator = await current.main.Client.connect({ workers });
@@ -194,42 +139,23 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
       for (const id of ids) await rolling.restart(id, version);
     };
     await load.more();
-    if (machine === 'kv' && (await cluster.workerStatus('w1'))?.code !== hashOfVersion(KEY_VALUE_STORE.version)) {
-      await otherStoreIsRefused(cluster, rolling, previous, current);
-      await load.stop();
-      for (const caller of callers) await workload.verify(caller);
-      return say(
-        'the store has another version: new workers refuse its log and its snapshot, and the old one serves on',
-      );
-    }
-    // With tiering, a new leader wants to list the workers in the log, in a format that the old servers cannot read.
+    if (machine === 'logs') await trimOnOldWorkers(rolling, callers[0]!, current);
     await rolling.setArchive(true);
     await change(current, 'a', 'w2');
     await rolling.bothLead('w1', 'w2');
-    say('leaders of both versions have served scribes of both; a named machine is refused');
-    await rolling.setArchive(false);
-    await change(current, 'b');
+    say('leaders of both versions have served scribes of both');
     // Named logs move to their new version when the last worker is upgraded, and then there is no way back.
-    if (machine === 'kv') await change(current, 'w1');
-    await rolling.machineIsRefused(/scribe c speaks/);
-    await cluster.process('c').stop();
-    await rolling.machineIsRefused(/scribe c at \S+ does not answer/);
-    await change(current, 'c');
-    await rolling.lead('w2', current, { id: 'w1', version: machine === 'kv' ? current : previous });
+    await change(current, 'b', 'c', ...(machine === 'kv' ? ['w1'] : []));
     say('upgraded as far as can be undone');
     await change(previous, 'w1', 'w2', 'a', 'b', 'c');
-    await load.more();
     say('taken back');
     await change(current, 'a', 'b', 'c', 'w1', 'w2');
-    await rolling.setArchive(true);
-    await until(
-      'the log to require the new protocol',
-      async () => (await rolling.run(current, 'status')).stdout.includes('the log requires protocol 20') || undefined,
-    );
+    await until('the new version of the state machine', async () => {
+      const status = await cluster.workerStatus('w1');
+      return (status && status.code === status.startedCode) || undefined;
+    });
     await load.more();
-    say("upgraded again, and the log lists the archive's workers");
-    await latecomers(cluster, rolling, previous, current);
-    say('latecomers were refused');
+    say('upgraded again');
     await load.stop();
     for (const caller of callers) await workload.verify(caller);
     const verified = await rolling.run(current, 'archive', 'verify');

@@ -15,9 +15,10 @@ import {
   encodeHandshake,
   hello,
   type LinkIdentity,
+  PROTOCOL_MAX,
+  PROTOCOL_MIN,
 } from '../../../src/wire/handshake.ts';
 import { encodeMessage } from '../../../src/wire/message.ts';
-import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../../src/wire/protocols.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { MESSAGES, REQUESTS } from '../../wire/samples.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
@@ -278,7 +279,7 @@ for (const choice of ['uws', 'ws'] as const) {
       end.link!.send(encodeMessage(MESSAGES.vote));
       await end.untilClosed();
       const told = decodeHandshake(end.frames[0]!);
-      const words = `you speak protocol 1 to 2, but this side speaks ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`;
+      const words = `you speak protocol 1 to 2, but this side speaks ${PROTOCOL_MIN} to ${PROTOCOL_MAX}; upgrade to release 0.3.0 first`;
       assert.deepEqual(told, { kind: 'refusal', code: 'WRONG_PROTOCOL', message: words });
       assert.ok(scribe.logged.some((line) => line.includes('WRONG_PROTOCOL') && line.includes(words)));
       assert.deepEqual([scribe.count('up'), scribe.count('message')], [0, 0]);

@@ -8,7 +8,8 @@ import { test } from 'node:test';
 import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
 import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
-import { MACHINE_RUNTIME, OLDEST_RUNTIME_VERSION, RUNTIME_VERSION } from '../../../src/apps/typed/runtime/bundle.ts';
+import { OLDEST_RUNTIME_VERSION, RUNTIME_VERSION } from '../../../src/apps/typed/format/runtimes.ts';
+import { MACHINE_RUNTIME } from '../../../src/apps/typed/runtime/bundle.ts';
 import { hashOfVersion, namingCommand } from '../../../src/node/machine/code.ts';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 import { MachineHost } from '../../../src/node/machine/host.ts';
@@ -45,17 +46,6 @@ test('the named logs reproduce the golden history of every version that they can
   const { path } = MACHINES.find(({ name }) => name === NAMED_LOGS.name)!;
   for (let version = NAMED_LOGS.oldestVersion; version <= NAMED_LOGS.version; version++)
     assertGolden(path.replace(/\d+\.json$/, `${version}.json`), factoryOfVersion(version));
-});
-
-test('version 5 of the named logs writes the snapshot of its golden history', () => {
-  const { path } = MACHINES.find(({ name }) => name === NAMED_LOGS.name)!;
-  const { before, snapshot } = JSON.parse(readFileSync(path.replace(/\d+\.json$/, '5.json'), 'utf8')) as History;
-  const machine = factoryOfVersion(5)();
-  assertSame(machine, before, 1);
-  assert.deepEqual(
-    Array.from(machine.snapshot!(), (piece) => Buffer.from(piece).toString('base64')),
-    snapshot,
-  );
 });
 
 test('a built-in machine refuses a code upgrade to an older version of itself', async () => {

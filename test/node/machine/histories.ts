@@ -18,7 +18,7 @@ import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { PLACE, PLACEMENT_COMMAND } from '../../../src/apps/placement/format.ts';
 import { DELIVER, encodeDelivery, SKIP_DELIVERY, START } from '../../../src/apps/typed/deliveries/format.ts';
 import { type Call, encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
-import { RUNTIME_VERSION } from '../../../src/apps/typed/runtime/bundle.ts';
+import { RUNTIME_VERSION } from '../../../src/apps/typed/format/runtimes.ts';
 import { encodeValue } from '../../../src/apps/typed/values/index.ts';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';

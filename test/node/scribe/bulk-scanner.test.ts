@@ -18,8 +18,7 @@ function outOfLineValueAt(index: number): Uint8Array {
   const content = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), ...pieces]).subarray(BULK_HEADROOM_BYTES);
   toggleSalt(pieceIn(content).sums, index, 0);
   const at = { term: 1, firstIndex: index, timestampMillis: 1 };
-  return encodeBulkInPlace('outOfLineValue', at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content)
-    .bytes;
+  return encodeBulkInPlace(at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
 }
 
 async function threeValues(context: TestContext, batchAt = outOfLineValueAt) {
@@ -50,16 +49,6 @@ test('the scanner ignores out-of-line values that it has skipped, though the jou
   scanner.skipTo(2);
   await scanner.scan();
   assert.deepEqual(files.ids, [1, 3]);
-});
-
-test('the scanner passes over a plan that an earlier build has logged', async (context) => {
-  const content = Buffer.alloc(BULK_HEADROOM_BYTES + 5000).subarray(BULK_HEADROOM_BYTES);
-  const at = { term: 1, firstIndex: 2, timestampMillis: 1 };
-  const plan = encodeBulkInPlace('plan', at, { dataBlob: 2, offset: 0, length: content.length }, content).bytes;
-  const { scanner, saved } = await threeValues(context, (index) => (index === 2 ? plan : outOfLineValueAt(index)));
-  await scanner.scan();
-  await scanner.keep();
-  assert.deepEqual([scanner.needsLog(3), await saved()], [false, [1, 3]]);
 });
 
 test('an out-of-line value with a damaged stub needs the log until the stub is repaired', async (context) => {

@@ -135,7 +135,7 @@ describe('snapshots in chunks', { concurrency: 3 }, () => {
     });
   });
 
-  test('a small state is one blob, in the format that older builds read', async (context) => {
+  test('a small state is one blob', async (context) => {
     const { writeToAll, assertHolds, blobsOn } = await startScribes(context);
     const { snapshot } = await writeToAll(10, STATE.slice(-12));
     assert.deepEqual([snapshot.chunked, blobsOn(0)], [undefined, [idOfSnapshot(snapshot)]]);
@@ -347,49 +347,5 @@ describe('snapshots in chunks', { concurrency: 3 }, () => {
         assert.ok(Buffer.concat(await collect(copy.blocks())).equals(contentOf(STATE)));
       }),
     );
-  });
-});
-
-// This test runs alone, because it replaces a method of all links.
-test('a large state is stored as one blob', async (context) => {
-  const { rig, addresses, nodes, write, assertHolds } = await startScribes(context);
-  const pieces = STATE.slice(0, 20);
-  const older = new Set<string>();
-  const workers: { workerId: string; address: string }[] = [];
-  // No worker could restore these snapshots. So the scribes only claim to have one, and a scribe answers in its place.
-  const { status } = Peer.prototype;
-  context.mock.method(Peer.prototype, 'status', async function (this: Peer) {
-    const isWorker = workers.some(({ address }) => address === this.address);
-    const stand = isWorker ? new Peer({ clusterId: rig.file.clusterId }, addresses[1]!) : this;
-    const asked = await status.call(stand).finally(() => isWorker && stand.close());
-    if (asked.status === null) return asked;
-    const host = { ...asked.status.host, ...(older.has(this.address) && { readsChunks: undefined }) };
-    return { ...asked, status: { ...asked.status, host, workers } };
-  });
-  const assertOneBlob = async (index: number, on = addresses): Promise<void> => {
-    const { snapshot } = await write(index, pieces, on);
-    assert.equal(snapshot.chunked, undefined);
-    await assertHolds(snapshot, pieces);
-  };
-
-  await context.test('while a scribe is too old for chunks, even one that is not asked to store it', async () => {
-    older.add(addresses[0]!);
-    await assertOneBlob(10);
-    await assertOneBlob(20, addresses.slice(1));
-    older.clear();
-  });
-
-  await context.test('while a scribe does not answer, and may be too old', async () => {
-    await nodes[0]!.stop();
-    await assertOneBlob(30);
-    await rig.startScribe(0);
-  });
-
-  await context.test('while a worker is too old for chunks, and no longer once it is upgraded', async () => {
-    workers.push({ workerId: 'w', address: '127.0.0.1:1' });
-    older.add('127.0.0.1:1');
-    await assertOneBlob(40);
-    older.clear();
-    assert.equal(chunksOf((await write(50, pieces)).snapshot).length, 1);
   });
 });

@@ -552,14 +552,6 @@ describe('read tokens', { concurrency: true }, () => {
 });
 
 describe('data blobs that the log speaks of', { concurrency: true }, () => {
-  test('are not assembled for a leader of an earlier build, which is told to upload them', async (context) => {
-    const { contacts, nodes } = await startScribes(context, 1);
-    await withPeers(contacts, [nodes[0]!.address], undefined, async ([scribe]) => {
-      const call = { kind: 'awaitDataBlob', dataBlob: 1, plan: { index: 1, term: 1 } } as const;
-      await assert.rejects(ask(scribe!, call, 'noted'), { code: 'RANGE_GONE' });
-    });
-  });
-
   test('raise an alarm until a retry succeeds in keeping their out-of-line values', async (context) => {
     const { contacts, nodes, startWorker, pathOf } = await startScribes(context, 1);
     const outOfLineValues = { dataBlobBytes: 2 ** 20, dataBlobMillis: 60_000 };

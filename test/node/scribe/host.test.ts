@@ -114,15 +114,6 @@ test('a log recovers the state that the journal has under its number', async (co
   }
 });
 
-test('a scribe refuses, and unlocks, a directory that has a log which belongs to no shard', async (context) => {
-  const { rig, options } = await formattedScribe(context);
-  const host = await ScribeHost.open(options);
-  new JournalStore(host.journal, 1).write({ kind: 'truncatePrefix', through: { index: 5, term: 1 } });
-  await host.close();
-  await assert.rejects(rig.startScribe(0), { code: 'UNSUPPORTED_FORMAT' });
-  await (await ScribeHost.open(options)).close();
-});
-
 test('a scribe whose port is taken leaves no timer behind, and unlocks its directory', async (context) => {
   const other = await startRig(context);
   const { rig } = await formattedScribe(context);

@@ -92,18 +92,3 @@ test('a learner rebuilds a state that has no digest, because nothing would confi
   await count(leader, 'a');
   assert.deepEqual(await piecesOf(await learner.takeSnapshot()), ['snapshot', '["a",1]']);
 });
-
-test('a worker reports a large snapshot that a silent scribe has made it write in full', async (context) => {
-  const rig = await startRig(context, { scribes: 3 });
-  const worker = await rig.startWorker('w1', { ...TIMING, machine: TALLY }, { execArgv: tallyFlags({}) });
-  const countLongKeys = async (letters: string): Promise<void> => {
-    for (const letter of letters) await count(worker, letter.repeat(300_000));
-  };
-  await countLongKeys('a');
-  await rig.scribes[2]!.stop();
-  await worker.takeSnapshot();
-  assert.equal(worker.status().snapshots.unchunkedIndex, undefined);
-  await countLongKeys('bcd');
-  const { id, chunked } = await worker.takeSnapshot();
-  assert.deepEqual([chunked, worker.status().snapshots.unchunkedIndex], [undefined, id.index]);
-});

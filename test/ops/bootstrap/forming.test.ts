@@ -14,7 +14,6 @@ import {
   type Peer,
   whyNotFirstLeader,
 } from '../../../src/ops/bootstrap/forming.ts';
-import { changeForOlderLeader } from '../../../src/ops/bootstrap/joining.ts';
 import { ownPeer, peersAt } from '../../../src/ops/bootstrap/peers.ts';
 
 const SCHEDULES = 2000;
@@ -171,20 +170,6 @@ test('the simulation catches a scribe that forgets its older promises', () => {
 
 test('the simulation catches a worker that leads before all scribes are formatted', () => {
   assert.throws(() => explore({ whyNotFirstLeader: () => null }), /formed anew/);
-});
-
-test('under an older leader, a wiped scribe replaces its lost disk, after cancelling a replacement that cannot finish', () => {
-  const member = (scribeId: string, storageUuid: string) => ({ scribeId, storageUuid, address: `${scribeId}:1` });
-  const own = member('a', '3');
-  const other = member('b', '4');
-  const scribes = [member('a', '1'), other];
-  assert.equal(changeForOlderLeader(own, { scribes })?.kind, 'replace');
-  assert.equal(changeForOlderLeader(own, { scribes, target: { scribes: [member('a', '2'), other] } })?.kind, 'remove');
-  assert.equal(
-    changeForOlderLeader(own, { scribes, target: { scribes: [...scribes, member('c', '5')] } })?.kind,
-    'replace',
-  );
-  assert.equal(changeForOlderLeader(own, { scribes: [other] })?.kind, 'add');
 });
 
 test('a scribe finds itself among the peers by its address or host name', () => {

@@ -31,7 +31,6 @@ import { OTHER_HISTORY } from '../../../src/ops/archive/service/writer-lock.ts';
 import { checkHealth, healthOf } from '../../../src/ops/operator/health/checker.ts';
 import type { ClusterFacts } from '../../../src/ops/operator/health/facts.ts';
 import { DERIVED_ALARMS } from '../../../src/ops/operator/health/kinds.ts';
-import { describeVersions } from '../../../src/ops/operator/health/protocols.ts';
 import { describeServices } from '../../../src/ops/operator/health/services.ts';
 import { persistentAlarms } from '../../../src/ops/operator/monitor/check.ts';
 import type { BrokenLink, ClusterStatus, ShardStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
@@ -51,7 +50,8 @@ const HOST: HostStatus = {
   kernel: '6.1',
   version: '1.2.0',
   node: '20.19.0',
-  protocol: 18,
+  protocol: 20,
+  readsChunks: true,
   wallMillis: NOW,
   descriptors: { open: 40, limit: 65_536 },
   certificate: { startsMillis: NOW - 45 * DAY_MILLIS, endsMillis: NOW + 45 * DAY_MILLIS },
@@ -69,6 +69,8 @@ const linksTo = (line: TcpStatus, wanted: LinksStatus['wanted'] = []): LinksStat
   })),
   wanted,
   olderWorkers: [],
+  nativeUnavailableReason: null,
+  notNativeWith: [],
   accepted: 1,
   refusals: 0,
   violations: 0,
@@ -150,6 +152,8 @@ const dataBlobs = (changes: object) => ({
   dataBlobs: {
     held: 3,
     bytes: 9,
+    excessBytes: 0,
+    spareBytes: 0,
     missing: 0,
     damaged: 0,
     repaired: 0,
@@ -164,15 +168,6 @@ const MEBIBYTE = 2 ** 20;
 const bounded = { snapshots: { lastError: null, failures: 0, logBytes: 4 * MEBIBYTE } };
 const logsOf = (...mebibytes: readonly number[]) =>
   ['a', 'b', 'c'].map((id, at) => scribe(id, { logBytesSinceSnapshot: mebibytes[at]! * MEBIBYTE }));
-const UPGRADED = host({ readsChunks: true });
-const holding = (scribeId: string, index: number, given: Partial<ScribeStatus> = {}): ScribeStatus =>
-  scribe(scribeId, { snapshot: { index, term: 1, machine: 'bank', bytes: 9 * MEBIBYTE }, ...UPGRADED, ...given });
-/** The learner had to write the snapshot at entry 40 in full. */
-const unchunked = (...scribes: ClusterStatus['scribes']): Planted => ({
-  scribes,
-  w1: UPGRADED,
-  w2: { ...UPGRADED, snapshots: { ...LEARNER.snapshots, unchunkedIndex: 40 } },
-});
 const alone = (detail: string, ageMillis: number): Planted => ({
   workers: [
     { ...LEADER, history: { ...LEADER.history, events: [{ kind: 'lost', who: 'x', term: 0, detail, ageMillis }] } },
@@ -403,27 +398,6 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /1 h ahead/,
   ],
   ['an old version', { w2: host({ version: '1.1.9' }) }, 'old-version', 'worker w2', /1\.1\.9, not 1\.2\.0/],
-  [
-    'an upgrade that is half done',
-    { w2: host({ protocol: 19 }) },
-    'mixed-protocols',
-    'the cluster',
-    /a 18, b 18, c 18, w1 18.*a downgrade to protocol 18 is possible/,
-  ],
-  [
-    'an upgrade that is half done, and that a snapshot in chunks has made final',
-    { w2: host({ protocol: 19 }), b: objects({ hasChunkedSnapshot: true }) },
-    'mixed-protocols',
-    'the cluster',
-    /w1 18\); a snapshot is stored in chunks, so a downgrade .* is not possible$/,
-  ],
-  [
-    'an old scribe that makes snapshots be written in full',
-    unchunked(holding('a', 40), holding('b', 40, host({})), holding('c', 40)),
-    'unchunked-snapshots',
-    'the cluster',
-    /entry 40 was written in full.*: scribe b cannot read chunks$/,
-  ],
   ['a wrong address of a scribe', silentB('b:2'), 'wrong-address', 'scribe b', /is at b:2, but is expected at b:1/],
   [
     'a wrong address of a worker',
@@ -1004,45 +978,6 @@ describe('the health checker', () => {
   test('does not call a previous secret droppable while a server is silent', () => {
     const codes = checkHealth(factsWith({ ...CHANGED, unreachableWorkers: ['w3:1'] })).map(({ code }) => code);
     assert.deepEqual(codes, ['silent-server', 'changing-secret']);
-  });
-
-  test('blames a silent scribe for a snapshot in full only while the next snapshot would be in full too', () => {
-    const silent = silentB(null).scribes![1]!;
-    const causeWith = (...scribes: ClusterStatus['scribes']) =>
-      checkHealth(factsWith(unchunked(...scribes))).find(({ code }) => code === 'unchunked-snapshots')?.message;
-    assert.match(causeWith(holding('a', 40), silent, holding('c', 40)) ?? '', /: scribe b does not answer/);
-    assert.equal(causeWith(holding('a', 40), holding('b', 40), holding('c', 40)), undefined);
-    assert.equal(causeWith(holding('a', 50), silent, holding('c', 50)), undefined);
-    const chunked = objects({ hasChunkedSnapshot: true });
-    assert.equal(causeWith(holding('a', 40, chunked), silent, holding('c', 40)), undefined);
-  });
-
-  test('does not call a downgrade possible while the silent scribes might hold a snapshot in chunks', () => {
-    const silent = silentB(null).scribes![1]!;
-    const lastLineWith = (...scribes: ClusterStatus['scribes']) =>
-      describeVersions(factsWith({ scribes, w2: host({ protocol: 19 }) })).at(-1)!;
-    assert.match(lastLineWith(scribe('a'), silent, scribe('c')), /^a downgrade to protocol 18 is possible/);
-    assert.doesNotMatch(lastLineWith(scribe('a'), silent, { ...silent, scribeId: 'c' }), /downgrade/);
-  });
-
-  test('calls a downgrade possible only while an old worker is ready', () => {
-    const upgraded = host({ protocol: 19 });
-    for (const w2 of [upgraded, { notReady: 'CODE_MISSING: the runtime is too new' }]) {
-      const facts = factsWith({ w1: upgraded, w2 });
-      assert.doesNotMatch(describeVersions(facts).join(), /downgrade/);
-      assert.match(checkHealth(facts).find(({ code }) => code === 'mixed-protocols')!.message, /it is not known/);
-    }
-  });
-
-  test('with an archive, calls a downgrade possible only while an old scribe is ready too', () => {
-    const configuration = { ...madeUpCluster({}).configuration!, archive: { url: '/archive' } };
-    const linesWithScribesOf = (protocol: number): string => {
-      const scribes = ['a', 'b', 'c'].map((id) => scribe(id, host({ protocol })));
-      const workers = { w1: host({ protocol: 20 }), w2: host({ protocol: 19 }) };
-      return describeVersions(factsWith({ configuration, scribes, ...workers })).join();
-    };
-    assert.match(linesWithScribesOf(19), /a downgrade to protocol 19 is possible/);
-    assert.doesNotMatch(linesWithScribesOf(20), /downgrade/);
   });
 
   test("blames this machine's clock if all servers' clocks agree", () => {

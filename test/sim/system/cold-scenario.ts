@@ -1,7 +1,7 @@
 /** Scenarios for tiering, in which scribes with small disks delete their copies of data blobs that the archive has. */
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
-import { REMEMBERED_MILLIS } from '../../../src/net/links/older-workers.ts';
+import { REMEMBERED_MILLIS } from '../../../src/ops/archive/service/access-check.ts';
 import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';

@@ -22,7 +22,6 @@ import { LIST_QUERY } from '../format/queries.ts';
 import { Crowd } from './crowd.ts';
 import { asBytes, type Decoder } from './decoder.ts';
 import { pollsOfLogs, recordsUntil } from './follow.ts';
-import { LaneIds } from './lane-ids.ts';
 import { type Access, LOG_NAME, NamedLog } from './named-log.ts';
 import { OrderedChanges } from './ordered-changes.ts';
 import { PageFetcher } from './page-fetcher.ts';
@@ -81,7 +80,7 @@ export class NamedLogs {
         service: shard,
         isSpread: count > 1,
         sender,
-        changes: new OrderedChanges(sender, new LaneIds(read)),
+        changes: new OrderedChanges(sender),
         follows: pollsOfLogs(shard, options.deadlineMillis),
         crowd,
         traces: new RecordTraces(read),

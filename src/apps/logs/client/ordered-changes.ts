@@ -18,9 +18,11 @@
  * The exception is a chain: appends of one tick, each with the `at` that follows from the append before it. If a rival
  * has taken the first index, the second could happen to be right. So the links of a chain depend on each other.
  */
+
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { randomHex } from '../../../base/random.ts';
 import { Ticks } from '../../../base/ticks.ts';
 import {
   type Answer,
@@ -32,7 +34,6 @@ import {
 } from '../format/operations.ts';
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 import { TIER_OPERATION } from '../format/tiers.ts';
-import type { LaneIds } from './lane-ids.ts';
 import { type CommandInProgress, refusalOf, type Sender, type Waiting } from './sender.ts';
 
 /** The conditions that an operation can have, as bits. */
@@ -225,7 +226,7 @@ const isPipelined = ({ mark }: Flight): boolean => mark !== null && mark.sequenc
 /** The changes of one log that are not settled yet. */
 class Lane {
   readonly #sender: Sender;
-  readonly #ids: LaneIds;
+  readonly #newId: () => number;
   readonly #onIdle: () => void;
   /** The flights that are not settled yet, oldest first. */
   readonly #flights: Flight[] = [];
@@ -245,9 +246,9 @@ class Lane {
   #newest: Change | null = null;
   #newestTick = -1;
 
-  constructor(sender: Sender, ids: LaneIds, onIdle: () => void) {
+  constructor(sender: Sender, newId: () => number, onIdle: () => void) {
     this.#sender = sender;
-    this.#ids = ids;
+    this.#newId = newId;
     this.#onIdle = onIdle;
   }
 
@@ -260,7 +261,6 @@ class Lane {
     this.#newestTick = tick;
     if (this.#held.length === 0 && !this.#isStopped && this.#send(change)) return;
     this.#isBusy = true;
-    if (change.operation !== null && !this.#isStopped) this.#ids.ask();
     change.copyArguments();
     this.#held.push(change);
     this.#releaseDrain ??= this.#sender.onStop(() => {
@@ -304,9 +304,8 @@ class Lane {
     else this.#reportSoon();
   }
 
-  #settle({ changes, mark }: Flight): void {
+  #settle({ changes }: Flight): void {
     const first = changes[0] as Change;
-    if (mark !== null && first.answer === null && codeOf(first) === 'COMMAND_FAILED') this.#ids.doubt();
     // No flight behind one that was out of sequence can be executed, even if its command has an unknown outcome.
     if (this.#takenBack.length > 0 || first.answer?.status === STATUS.outOfSequence)
       for (const change of changes) for (const each of change.takeBack()) this.#takenBack.push(each);
@@ -336,14 +335,14 @@ class Lane {
 
   /** A small change to a quiet log gets no mark, because it would cost the state machine work, and rarely be of use. */
   #firstMark(operation: Operation): SequenceMark | null {
-    if (!this.#ids.areAccepted || !(this.#isBusy || sizeOf(operation) >= MIN_OUT_OF_LINE_BYTES)) return null;
-    return { lane: this.#ids.next(), sequence: 1 };
+    if (!this.#isBusy && sizeOf(operation) < MIN_OUT_OF_LINE_BYTES) return null;
+    return { lane: this.#newId(), sequence: 1 };
   }
 
   #mayBeginFlight(): boolean {
     const flights = this.#flights;
     const bytes = flights.reduce((sum, flight) => sum + flight.bytes, 0);
-    return this.#ids.areAccepted && flights.length < MAX_FLIGHTS && bytes < MAX_BYTES_IN_FLIGHT;
+    return flights.length < MAX_FLIGHTS && bytes < MAX_BYTES_IN_FLIGHT;
   }
 
   #beginFlight(change: Change, mark: SequenceMark | null): void {
@@ -443,14 +442,19 @@ class Lane {
 
 export class OrderedChanges {
   readonly #sender: Sender;
-  readonly #ids: LaneIds;
+  #lastLaneId: number | null = null;
   readonly #ticks = new Ticks();
   readonly #lanes = new Map<string, Lane>();
 
-  constructor(sender: Sender, ids: LaneIds) {
+  constructor(sender: Sender) {
     this.#sender = sender;
-    this.#ids = ids;
   }
+
+  /** Each client counts from a random number of 52 bits, so that the lanes of two clients do not meet. */
+  readonly #newLaneId = (): number => {
+    this.#lastLaneId = (this.#lastLaneId ?? Number.parseInt(randomHex(7).slice(1), 16)) + 1;
+    return this.#lastLaneId;
+  };
 
   /** Makes a change to `log`, and resolves with the answer's value. The operation is encoded or copied at once. */
   ask(log: string, operation: Operation): Promise<number> {
@@ -471,7 +475,7 @@ export class OrderedChanges {
   #laneOf(log: string): Lane {
     let lane = this.#lanes.get(log);
     if (lane === undefined) {
-      lane = new Lane(this.#sender, this.#ids, () => this.#lanes.delete(log));
+      lane = new Lane(this.#sender, this.#newLaneId, () => this.#lanes.delete(log));
       this.#lanes.set(log, lane);
     }
     return lane;

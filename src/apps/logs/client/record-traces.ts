@@ -2,7 +2,6 @@
  * Continues a trace in the consumer of a record. A record's bytes do not hold its trace context, so that they are the
  * same with and without tracing. The context is fetched with a query of its own, which the lookups of one tick share.
  */
-import { isScriptoriumError } from '../../../base/errors.ts';
 import { contextOf, endSpan, isTracing, SPAN_KIND, startSpan, withSpan } from '../../../base/tracing.ts';
 import { Batcher } from '../../../net/rpc/batcher.ts';
 import type { CallOptions } from '../../../node/client/log-service.ts';
@@ -92,11 +91,7 @@ export class RecordTraces {
       const traceparents = TRACES.decode(await this.#read(encodeTracesQuery(lookups), options));
       for (const [position, { resolve }] of lookups.entries()) resolve(traceparents[position] ?? undefined);
     } catch (error) {
-      // A worker of an earlier release does not know the query, and keeps no contexts.
-      const isUnknown = isScriptoriumError(error) && error.code === 'COMMAND_FAILED';
-      for (const { resolve, reject } of lookups)
-        if (isUnknown) resolve(undefined);
-        else reject(error);
+      for (const { reject } of lookups) reject(error);
     }
   }
 }

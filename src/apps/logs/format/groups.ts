@@ -257,8 +257,8 @@ export type Offer = NonNullable<codec.ValueOf<typeof OFFER>>;
 /** Asks for the records that are reserved with this token. */
 export const RESERVED_QUERY = tagged(GROUP_QUERY.reserved, struct({ ...BY_ID, token: u64 }));
 /**
- * The silences of a suspect, or 0 for any other record. Clients and state machines of version 5 know only the value 1,
- * which means that the record must run alone. So MAX_SILENCES is written as 1.
+ * The silences of a suspect, or 0 for any other record. MAX_SILENCES, at which the record must run alone, is
+ * written as 1.
  */
 const SILENCES = u8.convert(
   (value) => (value === 1 ? MAX_SILENCES : value),

@@ -6,8 +6,8 @@ import * as codec from '../../../wire/codec.ts';
 export const NAME = /^[!-~]{1,200}$/;
 export const NAME_OR_NOTHING = /^[!-~]{0,200}$/;
 /**
- * The log in which a typed state machine keeps the cursors of its deliveries (../../typed/deliveries). From version 6
- * on, clients can read, consume and trim this log, but cannot write or delete it, nor move its cursors.
+ * The log in which a typed state machine keeps the cursors of its deliveries (../../typed/deliveries). Clients
+ * can read, consume and trim this log, but cannot write or delete it, nor move its cursors.
  */
 export const DELIVERIES_LOG = 'scriptorium:deliveries';
 export const NAME_FIELD = codec.ascii(NAME);

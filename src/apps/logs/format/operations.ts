@@ -12,8 +12,8 @@
  *   setCursor       log name, u64 fence, cursor
  *   basedOn         log name, u64 logId, u64 index: a precondition of the next operation (see `Fenced.basedOn`)
  *   releaseHold     no fields; ends the hold of a restored cluster, during which nothing expires
- *   mark            u64 lane, u64 sequence: belongs to the next operation, and comes before its `basedOn`. Since
- *                   version 6 (see `SequenceMark`).
+ *   mark            u64 lane, u64 sequence: belongs to the next operation, and comes before its `basedOn`. See
+ *                   `SequenceMark`.
  *   dropUnread      no fields: belongs to the next operation, a `truncatePrefix` or `setRetention`, and comes between
  *                   its `mark` and its `basedOn`. Since version 7.
  *   hold            log name, cursor: like `setCursor`, but keeps a cursor at 0. It needs no fence, so it can move
@@ -327,7 +327,7 @@ const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
 
 function readOperation(reader: ByteReader, version: number): Operation {
   const kind = reader.u8();
-  if (kind !== OPERATION.mark || version < 6) return readUnmarked(kind, reader, version);
+  if (kind !== OPERATION.mark) return readUnmarked(kind, reader, version);
   const mark = { lane: reader.u64(), sequence: reader.u64() };
   const operation = readUnmarked(reader.u8(), reader, version);
   if (!isLaneChange(operation)) throw new Error(`operation ${operation.kind} cannot have a sequence mark`);

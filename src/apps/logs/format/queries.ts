@@ -33,7 +33,7 @@ export const QUERY = {
   part: 2,
   status: 3,
   list: 4,
-  /** Has no fields. The answer is `u8 1` if a `SequenceMark` is accepted, or else `u8 0`. Earlier releases refuse it. */
+  /** Has no fields, and the answer `u8 1`. A client of release 0.3.0 asks this before it sends a `SequenceMark`. */
   acceptsMarks: 5,
   readers: 6,
   catalog: 16,

@@ -36,7 +36,7 @@ export interface GroupStats extends GroupStatus {
   readonly log: string;
   /** The group's name within that log. */
   readonly name: string;
-  /** The part of `pending` that has failed and waits for a retry. Absent in older versions. */
+  /** The part of `pending` that has failed and waits for a retry. */
   readonly waiting?: number;
 }
 

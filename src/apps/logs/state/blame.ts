@@ -34,68 +34,26 @@ export interface Attempts {
   excused: number;
 }
 
-/** The rules of one version of the named logs. */
-export interface BlameRules {
-  /** For a record that is due or reserved: its silences in a row, up to MAX_SILENCES. */
-  silencesOf(record: Attempts): number;
-  /** For a record that is due: how many of its deliveries count towards `maxDeliveries`. */
-  failuresOf(record: Attempts): number;
-  /** Notes that a consumer has reserved the record. */
-  reserved(record: Attempts): void;
-  /** Notes that a new delivery begins. The caller then sets `token` and counts the delivery. */
-  delivering(record: Attempts, isShared: boolean): void;
-  /** Notes that other records have begun to run beside the current delivery. */
-  shared(record: Attempts): void;
-  /** Notes that the handler has failed, and that its consumer has survived. */
-  released(record: Attempts): void;
-  /** Notes that the current delivery was undone. */
-  cancelled(record: Attempts): void;
+/** For a record that is due or reserved: its silences in a row, up to MAX_SILENCES. */
+export const silencesOf = ({ silences, token }: Attempts): number =>
+  Math.min(MAX_SILENCES, silences + Number(token !== 0));
+
+/** For a record that is due: how many of its deliveries count towards `maxDeliveries`. */
+export function failuresOf({ deliveries, token, isShared, excused }: Attempts): number {
+  if (token === 0) return deliveries - excused;
+  return isShared ? deliveries - excused - 1 : deliveries;
 }
 
-const CURRENT_RULES: BlameRules = {
-  silencesOf: ({ silences, token }) => Math.min(MAX_SILENCES, silences + Number(token !== 0)),
-  failuresOf({ deliveries, token, isShared, excused }) {
-    if (token === 0) return deliveries - excused;
-    return isShared ? deliveries - excused - 1 : deliveries;
-  },
-  reserved() {},
-  delivering(record, isShared) {
-    record.excused = record.deliveries - CURRENT_RULES.failuresOf(record);
-    record.silences = CURRENT_RULES.silencesOf(record);
-    record.isShared = false;
-    if (isShared) CURRENT_RULES.shared(record);
-  },
-  shared(record) {
-    // After MAX_SILENCES there is no excuse, whatever the consumer reports. That bounds the crashes of one record.
-    record.isShared = record.silences < MAX_SILENCES;
-  },
-  released(record) {
-    record.silences = 0;
-  },
-  cancelled() {},
-};
+/** Notes that a new delivery begins. The caller then sets `token` and counts the delivery. */
+export function noteDelivery(record: Attempts, isShared: boolean): void {
+  record.excused = record.deliveries - failuresOf(record);
+  record.silences = silencesOf(record);
+  record.isShared = false;
+  if (isShared) noteShared(record);
+}
 
-/**
- * Version 5 ran a record alone after its first silence, and excused only a shared first delivery. Its state is two
- * flags: `silences` is 0 or MAX_SILENCES, and `excused` is 1 if the record gets one more delivery in any case.
- */
-const RULES_OF_VERSION_5: BlameRules = {
-  silencesOf: ({ silences, token }) => (token === 0 ? silences : MAX_SILENCES),
-  failuresOf: ({ deliveries, excused }) => (excused === 0 ? deliveries : 0),
-  reserved(record) {
-    record.silences = RULES_OF_VERSION_5.silencesOf(record);
-  },
-  delivering(record, isShared) {
-    record.excused = Number(isShared && record.deliveries === 0);
-  },
-  shared() {},
-  released(record) {
-    record.silences = 0;
-    record.excused = 0;
-  },
-  cancelled(record) {
-    record.excused = 1;
-  },
-};
-
-export const blameRulesOf = (version: number): BlameRules => (version >= 6 ? CURRENT_RULES : RULES_OF_VERSION_5);
+/** Notes that other records have begun to run beside the current delivery. */
+export function noteShared(record: Attempts): void {
+  // After MAX_SILENCES there is no excuse, whatever the consumer reports. That bounds the crashes of one record.
+  record.isShared = record.silences < MAX_SILENCES;
+}

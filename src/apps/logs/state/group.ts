@@ -16,7 +16,7 @@
  *
  * At most `maxPending` records are pending. A released record is not among them: it is "waiting" (waiting-records.ts)
  * until a consumer reserves it again, so that failing records cannot keep new records out. Due retries and new records
- * take turns, so that neither starves the other. (In version 5 of the named logs, a released record stays pending.)
+ * take turns, so that neither starves the other.
  *
  * A record that has used up `maxDeliveries` is "exhausted". It is copied to the dead-letter log, and the copy is called
  * a "letter". A user can later "send back" a letter, which makes the group deliver the letter's record again.
@@ -38,7 +38,7 @@ import {
   type SendBack,
   type Settle,
 } from '../format/groups.ts';
-import { type Attempts, type BlameRules, blameRulesOf } from './blame.ts';
+import { type Attempts, failuresOf, noteDelivery, noteShared, silencesOf } from './blame.ts';
 import {
   hashOfLetters,
   hashOfPending,
@@ -57,7 +57,6 @@ export interface Span {
 }
 
 interface Logs {
-  readonly version: number;
   at(name: string): { readonly id: number; readonly records: Span };
 }
 
@@ -75,7 +74,7 @@ interface Pending extends Attempts {
   reservation: number;
   /**
    * The time from which the record is due, so that any consumer may reserve it. This is the deadline of the current
-   * reservation or delivery. In version 5 it can also be the end of the delay of a released record.
+   * reservation or delivery.
    */
   dueMillis: number;
   /** The last attempt to move the record to the dead-letter log did not succeed. */
@@ -124,7 +123,6 @@ export class Group implements Member {
   /** Index of the first record that no consumer has taken yet. */
   #nextIndex: number;
   readonly #logs: Logs;
-  readonly #blame: BlameRules;
   /** The pending records by index, in the order in which they became pending. */
   readonly #pending = new Map<number, Pending>();
   readonly #waiting: WaitingRecords;
@@ -163,7 +161,6 @@ export class Group implements Member {
     start: Pick<RowOf<'group'>, 'id' | 'log' | 'name' | 'nextIndex' | 'settings'>,
   ) {
     this.#logs = logs;
-    this.#blame = blameRulesOf(logs.version);
     this.#totals = totals;
     this.#waiting = new WaitingRecords(totals.waiting);
     this.id = start.id;
@@ -229,7 +226,6 @@ export class Group implements Member {
       record.reservation = reservation;
       record.dueMillis = dueMillis;
       record.isRefused = false;
-      this.#blame.reserved(record);
       this.#rehash(record);
       count++;
     };
@@ -238,7 +234,7 @@ export class Group implements Member {
     for (const record of this.#pending.values()) {
       if (count >= limit) break;
       if (record.dueMillis > nowMillis || this.#isExhausted(record)) continue;
-      const silences = this.#blame.silencesOf(record);
+      const silences = silencesOf(record);
       const isOtherKind = count > 0 && isSuspect(silences) !== hasMetSuspect;
       hasMetSuspect ||= isSuspect(silences);
       limit = Math.min(limit, crowdLimitOf(silences, max));
@@ -295,9 +291,9 @@ export class Group implements Member {
       case GROUP_OPERATION.deliverShared: {
         const isShared = kind === GROUP_OPERATION.deliverShared;
         if (!isDelivered) {
-          this.#blame.delivering(record, isShared);
+          noteDelivery(record, isShared);
           Object.assign(record, { deliveries: record.deliveries + 1, token, reservation: 0 });
-        } else if (isShared) this.#blame.shared(record);
+        } else if (isShared) noteShared(record);
         record.dueMillis = nowMillis + millis;
         break;
       }
@@ -311,10 +307,7 @@ export class Group implements Member {
         this.#release(index, record, millis, nowMillis);
         break;
       case GROUP_OPERATION.cancel:
-        if (isDelivered) {
-          Object.assign(record, { deliveries: record.deliveries - 1, token: 0 });
-          this.#blame.cancelled(record);
-        }
+        if (isDelivered) Object.assign(record, { deliveries: record.deliveries - 1, token: 0 });
         Object.assign(record, { reservation: 0, dueMillis: AT_ONCE });
         break;
     }
@@ -324,15 +317,12 @@ export class Group implements Member {
   }
 
   #release(index: number, record: Pending, delayMillis: number, nowMillis: number): void {
-    Object.assign(record, { token: 0, reservation: 0, dueMillis: AT_ONCE });
-    this.#blame.released(record);
+    Object.assign(record, { token: 0, reservation: 0, dueMillis: AT_ONCE, silences: 0 });
     if (this.#isExhausted(record)) return;
     const dueMillis = nowMillis + delayMillis;
-    if (this.#logs.version >= 6) {
-      this.#removePending(index);
-      this.#waiting.add({ index, dueMillis, deliveries: record.deliveries, excused: record.excused });
-      this.#releasedMillis = nowMillis;
-    } else if (delayMillis > 0) record.dueMillis = dueMillis;
+    this.#removePending(index);
+    this.#waiting.add({ index, dueMillis, deliveries: record.deliveries, excused: record.excused });
+    this.#releasedMillis = nowMillis;
   }
 
   /**
@@ -416,7 +406,7 @@ export class Group implements Member {
     for (const [index, record] of this.#pending) {
       if (record.dueMillis > nowMillis) dueMillis = Math.min(dueMillis || record.dueMillis, record.dueMillis);
       else if (!this.#isExhausted(record)) {
-        if (isSuspect(this.#blame.silencesOf(record))) limit = Math.min(limit, ready || 1);
+        if (isSuspect(silencesOf(record))) limit = Math.min(limit, ready || 1);
         ready++;
       } else if (exhausted.length < MAX_EXHAUSTED_OFFERED) exhausted.push(this.#locate(span, index));
     }
@@ -437,7 +427,7 @@ export class Group implements Member {
     const found: Reserved[] = [];
     for (const [index, record] of this.#pending) {
       if (record.reservation !== token) continue;
-      const silences = this.#blame.silencesOf(record);
+      const silences = silencesOf(record);
       found.push({ deliveries: record.deliveries, silences, ...this.#locate(span, index) });
     }
     return found.sort((one, other) => one.index - other.index);
@@ -647,7 +637,7 @@ export class Group implements Member {
   }
 
   #isExhausted(record: Pending): boolean {
-    return this.settings.maxDeliveries !== 0 && this.#blame.failuresOf(record) >= this.settings.maxDeliveries;
+    return this.settings.maxDeliveries !== 0 && failuresOf(record) >= this.settings.maxDeliveries;
   }
 }
 

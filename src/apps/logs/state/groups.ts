@@ -47,11 +47,9 @@ import {
 } from './bounds.ts';
 import { Group, MAX_WAITING, MAX_WAITING_IN_ALL, type Span, type Totals } from './group.ts';
 import { formatOf, misplacedRow, ROW, type RowOf } from './snapshot/rows.ts';
-import { type Items, itemsOf } from './snapshot/version-5.ts';
 
 /** The part of the table of named logs (table.ts) that groups use. */
 interface Logs {
-  readonly version: number;
   /** No id or token that the entry being applied gives out may be lower than this. */
   readonly lowestNumber: number;
   readonly ledger: { readonly admitsCopies: boolean };
@@ -73,7 +71,6 @@ const MAX_GROUPS_IN_LOG = 100;
  * group with a smaller `maxPending` still reserves `least`, which caps the number of groups.
  */
 const RESERVATIONS = { total: 50_000_000, least: 1000 };
-const RESERVATIONS_IN_VERSION_5 = { total: 1_000_000, least: 100 };
 /**
  * The limit of the bound `dead-letters`. It is not enforced, because a refused letter would hold up its group, and a
  * dropped letter would be lost. A log with this many letters and no retention has most likely been forgotten.
@@ -113,17 +110,13 @@ export class Groups {
       { ...WAITING_RETRIES, used: mostWaiting?.used ?? 0, limit: MAX_WAITING, fullest: mostWaiting?.name },
       { ...ALL_WAITING_RETRIES, used: this.#totals.waiting.count, limit: MAX_WAITING_IN_ALL },
       boundOfLog(GROUPS_OF_LOG, this.#mostGroups.find(), MAX_GROUPS_IN_LOG),
-      { ...GROUP_RESERVATIONS, used: this.#reserved, limit: this.#reservations.total },
+      { ...GROUP_RESERVATIONS, used: this.#reserved, limit: RESERVATIONS.total },
       boundOfLog(DEAD_LETTERS, this.#mostLetters.find(), MANY_DEAD_LETTERS),
     ];
   }
 
-  get #reservations(): typeof RESERVATIONS {
-    return this.#logs.version >= 6 ? RESERVATIONS : RESERVATIONS_IN_VERSION_5;
-  }
-
   #reservedBy({ maxPending }: GroupSettings): number {
-    return Math.max(this.#reservations.least, maxPending);
+    return Math.max(RESERVATIONS.least, maxPending);
   }
 
   #waitingGrew(log: string, group: Group): void {
@@ -241,12 +234,6 @@ export class Groups {
     return joinFrozen([counter, this.#partitions.freeze(this.#totals.checksum.value)]);
   }
 
-  /** The groups, for a snapshot of version 5. */
-  get items(): Items & { readonly lastNumber: number } {
-    const groups = [...this.#byLog.values()].flat();
-    return { lastNumber: this.#lastNumber, ...itemsOf(groups, FORMAT) };
-  }
-
   restore(row: RowOf<'groupCounter' | 'group' | 'pending' | 'waiting' | 'sentBack'>): void {
     if (row.kind === 'groupCounter') this.#lastNumber = row.lastNumber;
     else if (row.kind === 'group') {
@@ -305,7 +292,7 @@ export class Groups {
     };
     if (this.#logs.at(given.deadLetter).isOwned) return { status: STATUS.owned, value: 0 };
     const needed = this.#reservedBy(settings) - (found === undefined ? 0 : this.#reservedBy(old));
-    const { total } = this.#reservations;
+    const { total } = RESERVATIONS;
     if (this.#reserved + needed > total) return { status: GROUP_STATUS.tooManyPending, value: total };
     if (found !== undefined) {
       if (settings.deadLetter !== old.deadLetter) this.#byLetterLog = null;

@@ -93,8 +93,9 @@ function placementReportOf({ version, streams }: LogTable): PlacementReport | nu
 function answer(table: LogTable, query: Uint8Array): Uint8Array {
   const reader = new ByteReader(query);
   const kind = reader.u8();
-  if (kind === QUERY.acceptsMarks) return Uint8Array.of(Number(table.version >= 6));
   switch (kind) {
+    case QUERY.acceptsMarks:
+      return Uint8Array.of(1);
     case QUERY.read:
       return read(table, reader);
     case QUERY.status:

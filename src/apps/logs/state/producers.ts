@@ -8,8 +8,8 @@ import { RecentCount } from '../../../base/alarms/recent-count.ts';
 import { type Producer, STREAM_STATUS } from '../format/streams.ts';
 import { hashOfProducer } from './snapshot/rows.ts';
 
-/** Returns how many producers one stream remembers in this version of the named logs. */
-export const maxProducersIn = (version: number): number => (version >= 6 ? 100_000 : 10_000);
+/** How many producers one stream remembers. */
+export const MAX_PRODUCERS = 100_000;
 /**
  * When a stream has all its producers, a new producer may evict only a producer that has been idle for this long. Evicting
  * an active producer would be unsafe, because the stream would no longer recognize that producer's retries.

@@ -40,11 +40,9 @@ import {
   type StreamOperation,
 } from '../format/streams.ts';
 import type { Retention } from '../format/tiers.ts';
-import { OLDEST_LOGS_VERSION } from '../format/versions.ts';
 import { ALL_PRODUCERS, boundOfLog, PRODUCERS } from './bounds.ts';
-import { MIN_IDLE_MILLIS, maxProducersIn, type ProducerRejection, Producers, type Progress } from './producers.ts';
+import { MAX_PRODUCERS, MIN_IDLE_MILLIS, type ProducerRejection, Producers, type Progress } from './producers.ts';
 import { formatOf, hashOfStream, misplacedRow, ROW, type Row, type RowOf } from './snapshot/rows.ts';
-import { type Items, itemsOf } from './snapshot/version-5.ts';
 
 interface Log extends Lineage {
   readonly isClosed: boolean;
@@ -55,8 +53,6 @@ interface Log extends Lineage {
 
 /** The methods of the table of logs (table.ts) that `Streams` uses. */
 export interface StreamLogs {
-  /** The version of the named logs (see ../format/versions.ts). */
-  version(): number;
   at(name: string): Log;
   /** Whether the cluster is on hold after a restore. No stream expires until an operator releases the hold. */
   isHeld(): boolean;
@@ -91,7 +87,7 @@ const NO_PRODUCERS = new Producers();
 /**
  * Writers that take a new producer id at each restart leave their old ids behind in every stream, and would fill the
  * memory over the years. So once all streams together have MANY_PRODUCERS, a new producer replaces one of its
- * stream's producers that has been idle for LONG_IDLE_MILLIS. Version 5 of the named logs does not do this.
+ * stream's producers that has been idle for LONG_IDLE_MILLIS.
  */
 const MANY_PRODUCERS = 250_000;
 const LONG_IDLE_MILLIS = 7 * 24 * 3_600_000;
@@ -122,7 +118,7 @@ export class Streams {
   #memoryBytes = UNPLACED.memoryBytes;
   /** No producer is older than this. Not replicated: it only saves searches that would find nothing. */
   #sweptBeforeMillis = 0;
-  readonly #mostProducers = new Fullest(maxProducersIn(OLDEST_LOGS_VERSION));
+  readonly #mostProducers = new Fullest(MAX_PRODUCERS);
   /** The time for which `#mostProducers` counts the active producers. Not replicated. */
   #countMillis = 0;
 
@@ -132,7 +128,7 @@ export class Streams {
 
   measureBounds(nowMillis: number): readonly Bound[] {
     this.#countMillis = nowMillis;
-    const ofOne = boundOfLog(PRODUCERS, this.#mostProducers.find(), this.#maxProducers);
+    const ofOne = boundOfLog(PRODUCERS, this.#mostProducers.find(), MAX_PRODUCERS);
     if (this.#memoryBytes === UNPLACED.memoryBytes) return [ofOne];
     return [ofOne, { ...ALL_PRODUCERS, used: this.#activeProducers.at(nowMillis), limit: this.#maxOfAllProducers }];
   }
@@ -152,10 +148,6 @@ export class Streams {
 
   get #maxOfAllProducers(): number {
     return Math.floor(this.#memoryBytes / MEMORY_BYTES_PER_PRODUCER);
-  }
-
-  get #maxProducers(): number {
-    return maxProducersIn(this.#logs.version());
   }
 
   apply(operation: StreamOperation, timeMillis: number): Answer {
@@ -340,7 +332,7 @@ export class Streams {
   #append(operation: AppendToStream, log: Log, timeMillis: number): Answer {
     const { log: name, producer, streamSequence, records } = operation;
     const found = this.#streams.get(log.id);
-    const rejection = producer && (found?.producers ?? NO_PRODUCERS).check(producer, timeMillis, this.#maxProducers);
+    const rejection = producer && (found?.producers ?? NO_PRODUCERS).check(producer, timeMillis, MAX_PRODUCERS);
     if (rejection !== null && (!log.isClosed || outranksClosure(rejection)))
       return this.#answer(name, rejection[0], [rejection[1], Number(log.isClosed)]);
     const status = this.#check(operation, log, found);
@@ -358,8 +350,8 @@ export class Streams {
   #accept(stream: Stream, producer: Producer, timeMillis: number): void {
     const producers = this.#producersToChange(stream);
     const before = producers.size;
-    const isNew = producers.accept(producer, timeMillis, this.#maxProducers);
-    if (producers.size > before && this.#producerCount >= MANY_PRODUCERS && this.#logs.version() >= 6)
+    const isNew = producers.accept(producer, timeMillis, MAX_PRODUCERS);
+    if (producers.size > before && this.#producerCount >= MANY_PRODUCERS)
       producers.forgetBefore(timeMillis - LONG_IDLE_MILLIS, 1);
     this.#recount(stream);
     if (!isNew) return;
@@ -486,11 +478,6 @@ export class Streams {
     const memoryBytes = this.#memoryBytes;
     if (memoryBytes === UNPLACED.memoryBytes) return streams;
     return joinFrozen([frozenValue(FORMAT.name, ROW, { kind: 'memory', memoryBytes }), streams]);
-  }
-
-  /** The streams, for a snapshot of version 5. */
-  get items(): Items {
-    return itemsOf([...this.#streams.values()], FORMAT);
   }
 
   restore(row: RowOf<'memory' | 'stream' | 'producer'>): void {

@@ -15,6 +15,7 @@
 
 import type { Bound } from '../../../base/alarms/bounds.ts';
 import { Fullest } from '../../../base/alarms/fullest.ts';
+import { newerData, olderData } from '../../../base/releases.ts';
 import type { RestoreMark } from '../../../core/types.ts';
 import type { BuiltInEntryContext } from '../../../node/machine/built-in-contract.ts';
 import type { EntryContext } from '../../../node/machine/contract.ts';
@@ -61,7 +62,6 @@ import {
   type Row,
   type RowOf,
 } from './snapshot/rows.ts';
-import { itemsOf, readVersion5, writeVersion5 } from './snapshot/version-5.ts';
 import { Streams } from './streams.ts';
 import { applyFlusherOperation } from './tiers/apply.ts';
 import { Ledger } from './tiers/ledger.ts';
@@ -131,7 +131,6 @@ function* rowsOfLog(
 const MAX_LOGS = 2 ** 23;
 /** Maximum number of cursors in a log. It keeps the log's status small enough for one answer. */
 const MAX_CURSORS = 10_000;
-const MAX_CURSORS_IN_VERSION_5 = 1000;
 
 /** Keeps the id base, which counts microseconds, and all numbers above it within the safe integers at any time. */
 const ID_BASE_PERIOD_MILLIS = 2 ** 42;
@@ -157,7 +156,6 @@ export class LogTable {
   readonly groups: Groups = new Groups(this);
   readonly ledger = new Ledger();
   readonly streams = new Streams({
-    version: () => this.version,
     at: (name) => this.at(name),
     isHeld: () => this.#isHeld,
     isForDeadLetters: (name) => this.groups.keepLettersIn(name),
@@ -178,7 +176,6 @@ export class LogTable {
   readonly #names = new SortedNames();
   readonly #lanes = new Lanes();
   readonly #cursorIndex = new CursorIndex((name) => this.at(name));
-  readonly #maxCursors: number;
   readonly #mostCursors: Fullest;
   /**
    * The logs that the running typed state machine has declared for its events (see `declare`). They cannot be deleted.
@@ -200,15 +197,14 @@ export class LogTable {
 
   constructor(version = LOGS_VERSION) {
     this.version = version;
-    this.#maxCursors = version >= 6 ? MAX_CURSORS : MAX_CURSORS_IN_VERSION_5;
-    this.#mostCursors = new Fullest(this.#maxCursors);
+    this.#mostCursors = new Fullest(MAX_CURSORS);
   }
 
   measureBounds(nowMillis: number): readonly Bound[] {
     return [
       { ...LOGS, used: this.#logs.size, limit: MAX_LOGS },
       { ...DATA_BLOBS, used: this.ledger.dataBlobCount, limit: MAX_DATA_BLOBS },
-      boundOfLog(CURSORS, this.#mostCursors.find(), this.#maxCursors),
+      boundOfLog(CURSORS, this.#mostCursors.find(), MAX_CURSORS),
       ...this.groups.measureBounds(),
       ...this.streams.measureBounds(nowMillis),
     ];
@@ -376,8 +372,7 @@ export class LogTable {
     const deletes = operation.kind === OPERATION.delete || operation.kind === STREAM_OPERATION.delete;
     if (deletes && this.#declared.has(operation.log)) return OWNED;
     if (isGroupOperation(operation)) return this.groups.apply(operation, context);
-    if ('log' in operation && operation.log === DELIVERIES_LOG && this.version >= 6 && !TRIMS.has(operation.kind))
-      return OWNED;
+    if ('log' in operation && operation.log === DELIVERIES_LOG && !TRIMS.has(operation.kind)) return OWNED;
     if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
     if ('basedOn' in operation && !this.#has(operation.basedOn)) return { status: STATUS.baseGone, value: 0 };
     if ('fence' in operation) {
@@ -537,7 +532,7 @@ export class LogTable {
   #refusal(log: Log | undefined, cursor: Cursor | null): Answer | null {
     if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
     const isNew = cursor !== null && cursor.position > 0 && !log.cursors.has(cursor.name);
-    const limit = this.#maxCursors;
+    const limit = MAX_CURSORS;
     return isNew && log.cursors.size >= limit ? { status: STATUS.tooManyCursors, value: limit } : null;
   }
 
@@ -626,9 +621,7 @@ export class LogTable {
     this.#cursorIndex.remove(log.name, name, source);
   }
 
-  /** Returns null in version 5, whose snapshot cannot be written from a frozen state. */
-  freeze(): FrozenState | null {
-    if (this.version < 6) return null;
+  freeze(): FrozenState {
     return joinFrozen([
       frozenValue(FORMAT.name, HEAD, this.#head),
       ...(this.#idBase === 0 ? [] : [frozenValue(FORMAT.name, ROW, { kind: 'idBase', idBase: this.#idBase })]),
@@ -641,16 +634,7 @@ export class LogTable {
   }
 
   snapshot(): Iterable<Uint8Array> {
-    if (this.version >= 6) return snapshotOf(() => this.freeze() as FrozenState);
-    const { ledger, groups, streams } = this;
-    const logs = itemsOf([...this.#logs.values()], FORMAT);
-    return writeVersion5({
-      head: this.#head,
-      dataBlobs: ledger.rows,
-      logs,
-      groups: groups.items,
-      streams: streams.items,
-    });
+    return snapshotOf(() => this.freeze());
   }
 
   get #head(): Head {
@@ -672,18 +656,15 @@ export class LogTable {
     const first = next();
     const version = first[0] ?? 0;
     if (version < OLDEST_LOGS_VERSION || version > this.version)
-      throw new Error(`the snapshot of the named logs has version ${version}`);
-    const { head, rows } =
-      version >= 6
-        ? { head: HEAD.decode(first), rows: readRows(next, ROW) }
-        : readVersion5(first, next, this.version >= 6);
+      throw (version > this.version ? newerData : olderData)(`the snapshot has version ${version} of the named logs`);
+    const head = HEAD.decode(first);
     for (const name of this.#declared) this.#delete(name);
     this.ledger.restore(head.ledger);
     this.#lastFence = head.lastFence;
     this.#lastId = head.lastId;
     this.#isHeld = head.isHeld;
     this.#lanes.restore(head.lanes);
-    this.#restoreRows(rows);
+    this.#restoreRows(readRows(next, ROW));
   }
 
   #restoreRows(rows: Iterable<Row>): void {

@@ -12,8 +12,7 @@ const RETRY_MILLIS = 50;
 /** A watch has no deadline. It repeats each step that has taken this long. */
 const STEP_MILLIS = 60_000;
 
-const queryFor = (call: Call, { annotation }: Decision): Uint8Array =>
-  encodeCalls(TYPED_QUERY.query, [call], annotation);
+const queryFor = (call: Call, { running }: Decision): Uint8Array => encodeCalls(TYPED_QUERY.query, [call], running);
 const isHeld = ({ name }: Call, { whyHeld }: Decision): boolean => whyHeld !== null && whyHeld('query', name) !== null;
 
 /** Resolves with the result of a query. A new or revised query waits for the deploy, or gets CODE_DIFFERS. */

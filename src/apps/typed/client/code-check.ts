@@ -15,17 +15,15 @@
  * A deploy may come between the decision and the call. So each call names the code that it was decided for, and the
  * machine runs it only under that code (../runtime/code-history.ts). Otherwise the client decides anew.
  *
- * A client without code of its own, such as a remote one, uses this class only to learn that the machine is typed, and
- * which version of the runtime runs it.
+ * A client without code of its own, such as a remote one, uses this class only to learn that the machine is typed.
  */
 
 import { idleClock, systemClock } from '../../../base/clock.ts';
-import { type Outcome, ScriptoriumError } from '../../../base/errors.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Call, Calls } from '../../../node/client/calls.ts';
 import { type CallOptions, DEFAULT_DEADLINE_MILLIS, type LogService } from '../../../node/client/log-service.ts';
-import { codeIdOf, type MachineDescription, RUNTIME_WITH_ANNOTATIONS } from '../format/calls.ts';
+import { codeIdOf, type MachineDescription } from '../format/calls.ts';
 import { DEFAULT_REVISION, type HandlerKind, handlerKey, type Revisions } from '../format/revisions.ts';
-import { runtimeOf } from './old-runtime.ts';
 import { describeMachine } from './outcomes.ts';
 
 /** While calls wait for a deploy, the client asks this often which code runs, in case it has missed a change. */
@@ -47,11 +45,8 @@ export interface DeployProgress {
 
 /** Which calls may run under one running code. */
 export interface Decision {
-  readonly runtime: number;
-  /** The id of the running code. Null if the caller has no code of its own. */
-  readonly running: string | null;
-  /** The annotation `code` for the calls. Undefined if the caller has no code, or if the runtime cannot check it. */
-  readonly annotation: string | undefined;
+  /** The id of the running code, which calls name in their annotation `code`. Undefined if the caller has no code. */
+  readonly running: string | undefined;
   /** Returns why a call must wait for the deploy, or null if it may run. The field is null if every call may run. */
   readonly whyHeld: ((kind: HandlerKind, name: string) => string | null) | null;
 }
@@ -131,13 +126,11 @@ export class CodeCheck {
   }
 
   /** Returns the error for a call whose wait for the deploy has failed. */
-  refusalOf(decision: Decision, kind: HandlerKind, name: string, outcome: Outcome = 'not-executed'): ScriptoriumError {
+  refusalOf(decision: Decision, kind: HandlerKind, name: string): ScriptoriumError {
     const progress = this.#progressUnder(decision)?.reason ?? "this node's code is not deployed yet";
     const why = this.#stopped.signal.aborted ? 'the node is stopping' : progress;
-    const doubt =
-      outcome === 'unknown' ? '; the running code cannot tell whether its idempotency key was used before' : '';
-    const message = `the ${kind} ${name} was not executed, because ${decision.whyHeld?.(kind, name)}; ${why}${doubt}`;
-    return new ScriptoriumError('CODE_DIFFERS', message, { outcome });
+    const message = `the ${kind} ${name} was not executed, because ${decision.whyHeld?.(kind, name)}; ${why}`;
+    return new ScriptoriumError('CODE_DIFFERS', message);
   }
 
   /** Takes note of the deploy's progress. If other code runs, makes the decision before a call needs it. */
@@ -163,7 +156,7 @@ export class CodeCheck {
     const decision = await this.#decisionFor(description, optionsUntil(deadlineAt, options));
     if (number <= this.#outdated) return;
     this.#outdated = number;
-    if (!this.#isLast(decision)) this.#last = decision;
+    if (this.#last === null || this.#last.running !== decision.running) this.#last = decision;
     this.#isCurrent = true;
     this.#review();
   }
@@ -173,20 +166,14 @@ export class CodeCheck {
     return this.#ask({ signal: this.#stopped.signal }).catch(() => {});
   }
 
-  #isLast({ runtime, running }: Pick<Decision, 'runtime' | 'running'>): boolean {
-    return this.#last?.runtime === runtime && this.#last.running === running;
-  }
-
   async #decisionFor(description: MachineDescription, options: CallOptions): Promise<Decision> {
-    const runtime = runtimeOf(description);
-    if (this.#own === null) return { runtime, running: null, annotation: undefined, whyHeld: null };
+    if (this.#own === null) return { running: undefined, whyHeld: null };
     const own = codeIdOf(this.#own.hash);
-    const { codes = [] } = description;
+    const { codes } = description;
     // In a new cluster the log names no code yet, so assume that the caller's own code runs. If that is wrong, the
     // machine sees it in the call's annotation, and does not run the call.
     const running = codes.at(-1) ?? own;
-    const annotation = runtime >= RUNTIME_WITH_ANNOTATIONS ? running : undefined;
-    if (running === own || codes.includes(own)) return { runtime, running, annotation, whyHeld: null };
+    if (running === own || codes.includes(own)) return { running, whyHeld: null };
     const revisions = await this.#own.revisions(options);
     const names = { command: new Set(description.commands), query: new Set(description.queries) };
     const whyHeld = (kind: HandlerKind, name: string): string | null => {
@@ -199,7 +186,7 @@ export class CodeCheck {
       const problem = found === null ? 'lacks it' : `has revision ${found} of it, and not ${wanted}`;
       return `this node has the code ${own.slice(0, 6)}, and the running code ${running.slice(0, 6)} ${problem}`;
     };
-    return { runtime, running, annotation, whyHeld };
+    return { running, whyHeld };
   }
 
   #progressUnder({ running }: Decision): DeployProgress | null {

@@ -2,9 +2,8 @@
  * Sends a client's command calls to a typed state machine. Calls that wait at the same time, and have equal options,
  * are encoded together as one log entry.
  *
- * No call is sent until the client knows which code runs (code-check.ts). There are three reasons:
+ * No call is sent until the client knows which code runs (code-check.ts). There are two reasons:
  * - A byte-level state machine could mistake the entry for one of its own commands.
- * - An old version of the typed runtime cannot read annotations (old-runtime.ts).
  * - The running code may lack a command, or have it in another revision than the caller's code. Such a call is *parked* until the
  *   deploy, and does not hold up the calls of other commands.
  *
@@ -12,7 +11,6 @@
  * calls until it has decided anew, and sends them in the order in which they were made.
  */
 
-import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import { Batcher } from '../../../net/rpc/batcher.ts';
@@ -28,11 +26,9 @@ import {
   encodeCalls,
   NO_CODE,
   OUTCOME,
-  RUNTIME_WITH_ANNOTATIONS,
   TYPED_COMMAND,
 } from '../format/calls.ts';
 import { CodeCheck, type Decision, deadlineOf, optionsUntil } from './code-check.ts';
-import { needsAnnotations, runtimeTooOld, withoutAnnotations } from './old-runtime.ts';
 import { resultOf } from './outcomes.ts';
 import { noteStageTimes } from './spans.ts';
 
@@ -43,8 +39,6 @@ import { noteStageTimes } from './spans.ts';
 const MAX_BATCH_CALLS = 256;
 /** A log entry begins with one byte for its kind (see `encodeCalls`). Any call may be the first of its entry. */
 const KIND_BYTES = 1;
-/** While the runtime is too old for annotations, the client asks this often whether a deploy has replaced it. */
-const ASK_AGAIN_MILLIS = 1000;
 
 /**
  * A call whose promise is not settled yet.
@@ -98,7 +92,6 @@ export class CommandSender {
   readonly #parked = new Set<Batch>();
   /** The decision under which batches are proposed. Null until the first batch is released. */
   #decision: Decision | null = null;
-  #releasedAt = 0;
   #batches = 0;
   /** How many batches were proposed under `#decision`, and may still come back unexecuted. */
   #unanswered = 0;
@@ -125,16 +118,9 @@ export class CommandSender {
 
   #dispatch(batch: Batch): void {
     const decision = this.#decision;
-    if (decision !== null && decision.runtime < RUNTIME_WITH_ANNOTATIONS && this.#wantsNewerRuntime(batch.calls))
-      this.#check.doubt(decision);
     if (decision !== null && decision === this.#check.decision && this.#held.size === 0)
       this.#route(batch, decision, batch.options);
     else void this.#hold(batch);
-  }
-
-  #wantsNewerRuntime(calls: readonly Call[]): boolean {
-    const isDue = systemClock.now() - this.#releasedAt > ASK_AGAIN_MILLIS;
-    return calls.some((call) => needsAnnotations(call) || (isDue && call.annotations !== undefined));
   }
 
   /**
@@ -171,14 +157,13 @@ export class CommandSender {
     const batches = sets.flatMap((set) => [...set]).sort((one, other) => one.number - other.number);
     for (const set of sets) set.clear();
     this.#decision = decision;
-    this.#releasedAt = systemClock.now();
     for (const batch of batches) this.#route(batch, decision, remainingOptions(batch));
   }
 
   /** Proposes the calls that may run under `decision`, and parks the others. */
   #route(whole: Batch, decision: Decision, options: ProposeOptions): void {
-    const { runtime, whyHeld } = decision;
-    let batch = runtime >= RUNTIME_WITH_ANNOTATIONS ? whole : { ...whole, calls: refuseAnnotated(whole.calls) };
+    const { whyHeld } = decision;
+    let batch = whole;
     if (whyHeld !== null) {
       const isChanged = ({ name }: Call): boolean => whyHeld('command', name) !== null;
       const changed = batch.calls.filter(isChanged);
@@ -190,7 +175,7 @@ export class CommandSender {
 
   async #run(batch: Batch, decision: Decision, options: ProposeOptions): Promise<void> {
     this.#unanswered++;
-    const calls = await this.#propose(batch, decision, decision.annotation, options);
+    const calls = await this.#propose(batch, decision.running, options);
     batch.calls.length = 0; // a batch in the old generation would keep its calls alive (see `Waiting`)
     if (calls.length > 0) {
       this.#check.doubt(decision);
@@ -210,12 +195,11 @@ export class CommandSender {
    * matches no code. The machine then runs none of them, but answers those whose keys it remembers.
    */
   async #park(whole: Batch, decision: Decision): Promise<void> {
-    const mayRecall = decision.annotation !== undefined;
-    const keyed = whole.calls.filter(({ key }) => mayRecall && key !== '');
+    const keyed = whole.calls.filter(({ key }) => key !== '');
     let batch = whole;
     if (keyed.length > 0) {
       this.#unanswered++;
-      const open = new Set(await this.#propose({ ...whole, calls: keyed }, decision, NO_CODE, remainingOptions(whole)));
+      const open = new Set(await this.#propose({ ...whole, calls: keyed }, NO_CODE, remainingOptions(whole)));
       batch = { ...whole, calls: whole.calls.filter((call) => call.key === '' || open.has(call)) };
     }
     if (batch.calls.length > 0) this.#parked.add(batch);
@@ -226,8 +210,7 @@ export class CommandSender {
       if (this.#parked.delete(batch)) void this.#hold(batch);
     } catch {
       if (!this.#parked.delete(batch)) return;
-      for (const { name, key, reject } of batch.calls)
-        reject(this.#check.refusalOf(decision, 'command', name, key === '' || mayRecall ? 'not-executed' : 'unknown'));
+      for (const { name, reject } of batch.calls) reject(this.#check.refusalOf(decision, 'command', name));
     }
   }
 
@@ -236,18 +219,12 @@ export class CommandSender {
    * results of one log entry grow too large, the state machine defers the entry's remaining calls. Deferred calls have
    * not run, so this method proposes them again.
    */
-  async #propose(
-    batch: Batch,
-    decision: Decision,
-    code: string | undefined,
-    options: ProposeOptions,
-  ): Promise<Waiting[]> {
+  async #propose(batch: Batch, code: string | undefined, options: ProposeOptions): Promise<Waiting[]> {
     const { calls } = batch;
-    const isOld = decision.runtime < RUNTIME_WITH_ANNOTATIONS;
     const deferred: Waiting[] = [];
     const forOtherCode: Waiting[] = [];
     try {
-      const command = encodeCalls(TYPED_COMMAND.calls, isOld ? calls.map(withoutAnnotations) : calls, code);
+      const command = encodeCalls(TYPED_COMMAND.calls, calls, code);
       const applied = this.#service.propose(command, options);
       // An entry that is not full has waited for more calls already. A full entry waits for the entries that follow it,
       // because a batch for each entry costs more than it gains (decision 0159).
@@ -266,15 +243,9 @@ export class CommandSender {
       for (const { reject } of calls) reject(inDoubt(error));
     }
     if (deferred.length === 0) return forOtherCode;
-    const again = await this.#propose({ ...batch, calls: deferred }, decision, code, remainingOptions(batch));
+    const again = await this.#propose({ ...batch, calls: deferred }, code, remainingOptions(batch));
     return [...forOtherCode, ...again];
   }
-}
-
-/** Rejects the calls that cannot do without their annotations, and returns the other calls. */
-function refuseAnnotated(calls: readonly Waiting[]): Waiting[] {
-  for (const call of calls) if (needsAnnotations(call)) call.reject(runtimeTooOld(call));
-  return calls.filter((call) => !needsAnnotations(call));
 }
 
 const remainingOptions = ({ options, deadlineAt }: Batch): ProposeOptions => ({

@@ -6,7 +6,6 @@
  * (../telemetry). A sampled query is wrapped in a `timed` query for the same purpose.
  */
 import { systemClock } from '../../../base/clock.ts';
-import { isScriptoriumError } from '../../../base/errors.ts';
 import { endSpan, isTracing, SPAN_KIND, type Span, startSpan, traceparentOf } from '../../../base/tracing.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
@@ -17,8 +16,6 @@ import type { Reader } from './outcomes.ts';
 
 /** A call with a larger input carries no context, because the annotation could make the call too large. */
 const MAX_TRACED_BYTES = MAX_ENTRY_BYTES - 2048;
-/** After a worker of an earlier release has refused a `timed` query, the client sends none for this long. */
-const UNTIMED_MILLIS = 60_000;
 
 interface Timed {
   readonly span: Span;
@@ -27,7 +24,6 @@ interface Timed {
 
 /** The sampled commands that wait for their answers, by traceparent. */
 const waiting = new Map<string, Timed>();
-const untimedUntil = new WeakMap<LogService, number>();
 
 const startCallSpan = (kind: 'command' | 'query', name: string): Span | null =>
   startSpan(`${kind} ${name}`, {
@@ -87,17 +83,11 @@ function traceQuery(service: LogService, name: string, ask: (reader: Reader) => 
   const timed = { span, beganAt: systemClock.now() };
   const read: LogService['read'] = async (query, options) => {
     const isTimed = query[0] === TYPED_QUERY.query && query.length <= MAX_TRACED_BYTES;
-    if (!isTimed || timed.beganAt < (untimedUntil.get(service) ?? 0)) return await service.read(query, options);
-    try {
-      const answer = await service.read(Buffer.concat([Uint8Array.of(TYPED_QUERY.timed), query]), options);
-      const times = stageTimesIn(decodeOutcomes(answer, 1)[1]);
-      if (times !== null) setTimes(timed, times);
-      return answer;
-    } catch (error) {
-      if (!isScriptoriumError(error) || error.code !== 'COMMAND_FAILED') throw error;
-      untimedUntil.set(service, systemClock.now() + UNTIMED_MILLIS);
-      return await service.read(query, options);
-    }
+    if (!isTimed) return await service.read(query, options);
+    const answer = await service.read(Buffer.concat([Uint8Array.of(TYPED_QUERY.timed), query]), options);
+    const times = stageTimesIn(decodeOutcomes(answer, 1)[1]);
+    if (times !== null) setTimes(timed, times);
+    return answer;
   };
   return endingSpan(span, ask({ read }));
 }

@@ -223,7 +223,7 @@ export class Follower {
       );
       if (traces.every((trace) => trace === undefined)) return [];
       this.#acceptsTraces ||=
-        ((await describeMachine(this.#receiver.client, { signal })).runtime ?? 0) >= RUNTIME_WITH.tracedDeliveries;
+        (await describeMachine(this.#receiver.client, { signal })).runtime >= RUNTIME_WITH.tracedDeliveries;
       return this.#acceptsTraces ? traces : [];
     } catch {
       return [];

@@ -1,12 +1,11 @@
 /**
  * The formats of deliveries (service.ts explains the model): their commands, and the cursors in the receiver's state.
  *
- * The commands exist from version 5 of the typed runtime on. Integers are little-endian. A name is a `u8 length` and
- * ASCII. A place is `u64 origin, u64 logId, u64 index`.
+ * Integers are little-endian. A name is a `u8 length` and ASCII. A place is `u64 origin, u64 logId, u64 index`.
  *
  *   deliver       source name, command name, place `from`, place `to`, u8 hasObstacle, place `obstacle` (if so), and
  *                 for each event `u64 logId, u64 index` and the command's input (`u32 length` and the value format)
- *   deliverTraced the traceparent of the events as a name, and a whole `deliver`. It exists from version 6 on.
+ *   deliverTraced the traceparent of the events as a name, and a whole `deliver`. It exists from runtime 6 on.
  *   skipDelivery  source name, u64 index of the obstacle
  *
  * The answer to each is a list of two outcomes (../format/calls.ts). The first holds the `Progress` of the source after
@@ -106,7 +105,7 @@ export type Deliver = codec.ValueOf<typeof DELIVER> & { readonly trace?: string 
 const DELIVER_TRACED = tagged(TYPED_COMMAND.deliverTraced, struct({ trace: ascii(TRACEPARENT), deliver: codec.rest }));
 
 export const isDelivery = (command: Uint8Array, runtime: number): boolean =>
-  (command[0] === TYPED_COMMAND.deliver && runtime >= RUNTIME_WITH.deliveries) ||
+  command[0] === TYPED_COMMAND.deliver ||
   (command[0] === TYPED_COMMAND.deliverTraced && runtime >= RUNTIME_WITH.tracedDeliveries);
 
 export function encodeDelivery({ trace, ...delivery }: Deliver): Uint8Array {

@@ -22,8 +22,7 @@
  *   all other kinds:           nothing
  *
  * An annotation is an optional field of a call, such as the scope of its key: a `u8 tag`, a `u8 length` and bytes. Every
- * tag is greater than the length of any name, so a call without annotations costs no extra byte. Version 4 of the typed
- * runtime has no annotations, and takes a command that has one for malformed.
+ * tag is greater than the length of any name, so a call without annotations costs no extra byte.
  *
  * An answer is a list of outcomes, each a `u8 status` and a value. The answer to `calls` has one outcome for each call,
  * and the answer to a query has one outcome. The queries `fit`, `checkDefinitionSummary` and `approvedPlan` are checks:
@@ -118,8 +117,6 @@ export const CALL_NAME = /^[!-~]{1,200}$/;
 const MAX_CALLS = 4096;
 export const MAX_KEY_BYTES = 255;
 
-/** The first version of the typed runtime (runtime/bundle.ts) that understands annotations. */
-export const RUNTIME_WITH_ANNOTATIONS = 5;
 /** The tag of each annotation. All annotations are UTF-8 text of 1 to 255 bytes. */
 const ANNOTATION_TAGS = { scope: 240, trace: 241, code: 242 } as const;
 type AnnotationName = keyof typeof ANNOTATION_TAGS;
@@ -156,7 +153,7 @@ export interface CallOutcome {
   readonly value: Uint8Array;
 }
 
-/** The value of an outcome that says when to retry. It is an array, so that an older client still shows the message. */
+/** The value of an outcome that says when to retry. */
 export type Overload = readonly [message: string, retryAfterMillis: number];
 
 export interface RefusalFields {
@@ -168,13 +165,13 @@ export interface RefusalFields {
 export interface MachineDescription {
   readonly name: string;
   readonly version: number;
-  /** The version of the typed runtime that runs the machine. Older releases leave it out, and run version 4. */
-  readonly runtime?: number;
+  /** The version of the typed runtime that runs the machine. */
+  readonly runtime: number;
   /**
    * The ids of the running code and of the code that it has replaced, oldest first (runtime/code-history.ts). The list
-   * is empty until the log names its code. Older releases leave it out.
+   * is empty until the log names its code.
    */
-  readonly codes?: readonly string[];
+  readonly codes: readonly string[];
   readonly commands: readonly string[];
   readonly queries: readonly string[];
   /** The `shardKeys` of the definition, by the name of the command or query. Absent if it has none. */
@@ -236,15 +233,14 @@ function writeValue(value: Uint8Array, bytes: Buffer, start: number): number {
 /**
  * Decodes the calls of a command or query. All calls are decoded up front, so that malformed bytes cause an error
  * before any call has run. The inputs share memory with `bytes`.
- * @param runtime - The version of the typed runtime whose format applies.
  */
-export function decodeCalls(bytes: Uint8Array, runtime = RUNTIME_WITH_ANNOTATIONS): Call[] {
+export function decodeCalls(bytes: Uint8Array): Call[] {
   const reader = new ByteReader(bytes, 1);
   const nextValue = valuesOf(reader, bytes);
   const calls: Call[] = [];
   for (let name = ''; !reader.isAtEnd; ) {
     if (calls.length === MAX_CALLS) throw new Error(`a command has at most ${MAX_CALLS} calls`);
-    const isAnnotated = bytes[reader.offset]! >= FIRST_ANNOTATION_TAG && runtime >= RUNTIME_WITH_ANNOTATIONS;
+    const isAnnotated = bytes[reader.offset]! >= FIRST_ANNOTATION_TAG;
     const annotations = isAnnotated ? readAnnotations(reader, bytes) : undefined;
     // Most calls have the same name as the previous call, whose string is then reused.
     const isSame = name !== '' && bytes[reader.offset] === name.length && isAsciiAt(name, bytes, reader.offset + 1);

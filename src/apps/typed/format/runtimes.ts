@@ -1,28 +1,26 @@
+/** The versions of the typed runtime. ../runtime/bundle.ts explains how all workers switch to a new one together. */
+import { newerData, olderData } from '../../../base/releases.ts';
+
 /**
- * The first version of the typed runtime (../runtime/bundle.ts) that has each feature. A machine that runs with an older
+ * The version of the behaviour of src/apps/typed, including the named logs of typed machines. Increment it with any
+ * change that could make the same log entries produce different results, a different digest or a different snapshot.
+ * The recorded history in test/golden/machines helps to detect such changes.
+ */
+export const RUNTIME_VERSION = 6;
+/**
+ * The oldest runtime version whose bundles this package can run. It must not exceed the runtime version of the last
+ * release, or clusters of that release could not be upgraded.
+ *
+ * Old bundles must behave as they always did. So code that changes behaviour must check the machine's version, which
+ * is the field `runtime` in ../runtime/parts.ts, against a row of RUNTIME_WITH.
+ */
+export const OLDEST_RUNTIME_VERSION = 5;
+
+/**
+ * The first version of the typed runtime that has each feature. A machine that runs with an older
  * version must behave as that version did.
  */
 export const RUNTIME_WITH = {
-  /** `context.log` and trace contexts. */
-  telemetry: 5,
-  /** The table of idempotency keys that has windows and scopes (../keys/table.ts). */
-  keyWindows: 5,
-  /** The history of the code (../runtime/code-history.ts). */
-  codeHistory: 5,
-  /** A call is refused if its schema would drop fields of its input (../runtime/dropped-fields.ts). */
-  wholeInputs: 5,
-  /** Printing to the console cannot change what a command computes (../guards/console.ts). */
-  shieldedConsole: 5,
-  /** A limit on the number of timers. */
-  timerLimit: 5,
-  /** More kept states and more recorded runs, which snapshots hold compressed (../rollback/kept-states.ts). */
-  longRollbacks: 5,
-  /** Version 6 of the named logs. */
-  logsVersion6: 5,
-  /** A snapshot format that can be written from a frozen state. */
-  freezing: 5,
-  /** The commands of deliveries (../deliveries/format.ts). */
-  deliveries: 5,
   /** Version 7 of the named logs, in which readers hold their logs. */
   logsVersion7: 6,
   /** The commands `place` and `evictKeys` (../../placement/format.ts). */
@@ -30,3 +28,9 @@ export const RUNTIME_WITH = {
   /** The command `deliverTraced` (../deliveries/format.ts). */
   tracedDeliveries: 6,
 } as const;
+
+/** Throws UNSUPPORTED_FORMAT unless this package supports `version` of the runtime. `what` begins the error's message. */
+export function checkRuntime(version: number, what: string): void {
+  if (version >= OLDEST_RUNTIME_VERSION && version <= RUNTIME_VERSION) return;
+  throw (version > RUNTIME_VERSION ? newerData : olderData)(`${what} version ${version} of the typed runtime`);
+}

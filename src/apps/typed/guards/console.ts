@@ -35,13 +35,12 @@ const METHODS = [
 
 const printError = console.error;
 const shields = new WeakSet<object>();
-let isShielding = false;
 
 function shielded(name: string, method: unknown): unknown {
   if (typeof method !== 'function' || shields.has(method)) return method;
   function shield(this: unknown, ...given: unknown[]): unknown {
     const scope: BuiltInEntryContext | string | null = currentScope();
-    if (scope === null || !isShielding) return (method as Method).apply(this, given);
+    if (scope === null) return (method as Method).apply(this, given);
     // output.ts drops what an entry prints unless the entry is reported. Code outside a command always prints.
     const { timestampMillis, isReported } =
       typeof scope === 'object' ? scope : { timestampMillis: 0, isReported: true };
@@ -68,12 +67,8 @@ function report(name: string, error: unknown): void {
 /**
  * Wraps the present methods of `console`, and those that are assigned later. Call it again after a module has loaded,
  * because the module may have redefined a method, or replaced the whole object.
- * @param isWanted - False under runtime version 4, whose commands must draw the numbers that they always did. The
- *   wrappers then only pass each call on. They are installed all the same, because the bundle may keep a reference to a
- *   method, and later go on with a newer runtime.
  */
-export function shieldConsole(isWanted: boolean): void {
-  isShielding = isWanted;
+export function shieldConsole(): void {
   for (const name of METHODS) {
     let method = shielded(name, Reflect.get(console, name));
     // The machine's module may have frozen `console`.

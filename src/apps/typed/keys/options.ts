@@ -52,9 +52,3 @@ export function lifetimeOf(options: IdempotencyOptions, command: string): Lifeti
   const windowMillis = own ?? options.windowMillis ?? keepMillis ?? DEFAULT_WINDOW_MILLIS;
   return { windowMillis, keepMillis: Math.max(windowMillis, keepMillis ?? DAY_MILLIS) };
 }
-
-/** Version 4 of the typed runtime has only these two options, and its own defaults. They must never change. */
-export const version4OptionsOf = ({ keepMillis = DAY_MILLIS, maxKeys = 1_000_000 }: IdempotencyOptions) => ({
-  keepMillis,
-  maxKeys,
-});

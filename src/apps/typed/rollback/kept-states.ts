@@ -7,20 +7,18 @@
  * by the `expire` command, which ../server/services.ts proposes.
  *
  * All of this is replicated state, so it survives restarts and failovers. In a snapshot of the state machine, a header
- * (`HEAD`) comes first. Each kept state follows, as its snapshot pieces and then its runs (recorded-runs.ts). Version 4
- * of the runtime writes each run as a piece of its own.
+ * (`HEAD`) comes first. Each kept state follows, as its snapshot pieces and then its runs (recorded-runs.ts).
  */
 
 import { crc32 } from 'node:zlib';
 import type { BoundUse } from '../../../base/alarms/bounds.ts';
 import type { Entry } from '../../../node/machine/entry.ts';
-import { frozenValue, joinFrozen, snapshotOf } from '../../../node/machine/freezing/pieces.ts';
+import { frozenValue, joinFrozen } from '../../../node/machine/freezing/pieces.ts';
 import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME, type Call } from '../format/calls.ts';
 import type { RollbackBounds } from '../format/definition.ts';
 import type { KeptStateStats, RollbackAnswer, RollbackReport } from '../format/rollback.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { hasLoneSurrogate } from '../values/format.ts';
 import { decodeValue, encodeValue, Store } from '../values/index.ts';
 import { type Progressed, perPiece } from '../values/progress.ts';
@@ -31,8 +29,6 @@ const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 
 /** Several states are kept, so that a rollback can undo several migrations, such as a faulty one and a failed fix. */
 const MAX_STATES = 8;
-/** Replaces MAX_STATES for version 4 of the runtime. */
-const MAX_STATES_IN_RUNTIME_4 = 4;
 /** The byte limit for the runs of one kept state is this value times the option `rollback.maxCalls`. */
 const BYTES_PER_RUN = 256;
 /** The byte limit for runs is never below this, so that a small `maxCalls` still leaves space for large inputs. */
@@ -123,18 +119,14 @@ export interface RollbackTarget extends Versioned {
 
 export class KeptStates {
   readonly #options: Required<RollbackBounds>;
-  readonly #runtime: number;
-  readonly #maxStates: number;
   #memoryBytes = Number.POSITIVE_INFINITY;
   /** The kept states, oldest first. */
   readonly #states: KeptState[] = [];
   /** The encoded report of the last rollback. It is replicated, because nothing else lists the calls that were lost. */
   #last: (Expiring & { readonly report: Uint8Array }) | null = null;
 
-  constructor(options: Required<RollbackBounds>, runtime: number) {
+  constructor(options: Required<RollbackBounds>) {
     this.#options = options;
-    this.#runtime = runtime;
-    this.#maxStates = runtime >= RUNTIME_WITH.longRollbacks ? MAX_STATES : MAX_STATES_IN_RUNTIME_4;
   }
 
   fitInto(memoryBytes: number): void {
@@ -142,7 +134,7 @@ export class KeptStates {
   }
 
   get statesUse(): BoundUse {
-    return { used: this.#states.length, limit: this.#maxStates };
+    return { used: this.#states.length, limit: MAX_STATES };
   }
 
   /** The runs of the newest kept state. If they are large, the limit is how many runs of their average size fit. */
@@ -176,7 +168,7 @@ export class KeptStates {
     if (this.#options.keepMillis === 0) return;
     const state = new KeptState(version, fields, code);
     for (const piece of perPiece(store.snapshot(), progressed)) state.addPiece(piece);
-    if (this.#states.push(state) > this.#maxStates) this.#states.shift();
+    if (this.#states.push(state) > MAX_STATES) this.#states.shift();
   }
 
   /** Returns a `Trace` to record the run that is about to start, or null if runs are not being recorded. */
@@ -270,21 +262,11 @@ export class KeptStates {
     return joinFrozen([head, ...this.#states.map(({ pieces, runs }) => runs.freeze(pieces))]);
   }
 
-  *snapshot(): Generator<Uint8Array, void> {
-    if (this.#runtime >= RUNTIME_WITH.longRollbacks) return yield* snapshotOf(() => this.freeze());
-    yield HEAD.encode(this.#head());
-    for (const { pieces, runs } of this.#states) {
-      yield* pieces;
-      yield* runs;
-    }
-  }
-
   #head(): codec.ValueOf<typeof HEAD> {
     const states = this.#states.map(({ version, code, fields, sinceMillis, pieces, runs, unrecorded }) => ({
       version,
       code: code && { file: code.file, hash: code.hash },
-      // Version 4 of the runtime knows only UTF-8, in which each lone surrogate becomes U+FFFD.
-      fields: this.#runtime >= RUNTIME_WITH.longRollbacks ? fields : fields.map((name) => Buffer.from(name).toString()),
+      fields,
       sinceMillis,
       pieces: pieces.length,
       runs: runs.count,
@@ -293,16 +275,15 @@ export class KeptStates {
     return { states, last: this.#last && { ...this.#last } };
   }
 
-  /** Reads the pieces that `snapshot` has yielded under version `writtenBy` of the runtime. */
-  restore(next: () => Uint8Array, writtenBy: number): void {
+  /** Reads the pieces that `freeze` has yielded. */
+  restore(next: () => Uint8Array): void {
     const { states, last } = HEAD.decode(next());
     this.#last = last && { sinceMillis: last.sinceMillis, report: new Uint8Array(last.report) };
-    for (const { version, fields, code, sinceMillis, pieces, runs, unrecorded } of states) {
+    for (const { version, fields, code, sinceMillis, pieces, unrecorded } of states) {
       const state = new KeptState(version, fields, code);
       state.sinceMillis = sinceMillis;
       while (state.pieces.length < pieces) state.addPiece(next());
-      if (writtenBy >= RUNTIME_WITH.longRollbacks) state.runs.restore(next);
-      else while (state.runs.count < runs) state.runs.add(next());
+      state.runs.restore(next);
       for (const { name, count } of unrecorded) state.count(name, count);
       this.#states.push(state);
     }

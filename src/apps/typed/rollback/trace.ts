@@ -12,7 +12,7 @@ import type { Entry } from '../../../node/machine/entry.ts';
 import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME } from '../format/calls.ts';
-import type { CommandContext, CommandLog, Handler } from '../format/definition.ts';
+import type { CommandContext, Handler } from '../format/definition.ts';
 import { encodeValue } from '../values/index.ts';
 
 const { ascii, bytes, flag, list, struct, u32, u64 } = codec;
@@ -42,9 +42,6 @@ export const RUN = struct({
 });
 export type Run = codec.ValueOf<typeof RUN>;
 
-/** Returns the field `log` of a context. Version 4 of the runtime has no such field, and passes undefined. */
-export const logOf = (log: CommandLog | undefined) => (log === undefined ? {} : { log }) as Pick<CommandContext, 'log'>;
-
 export class Trace {
   readonly seeds: number[];
   readonly cancelled: boolean[] = [];
@@ -66,7 +63,7 @@ export class Trace {
     this.#add('input', input);
     const traced: CommandContext = {
       settings: context.settings,
-      ...logOf(context.log),
+      log: context.log,
       get now() {
         return context.now;
       },

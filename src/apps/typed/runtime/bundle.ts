@@ -16,22 +16,8 @@ import { checkNodeVersion } from '../../../base/supported-node.ts';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { outcomesOf, probesFor } from '../format/probes.ts';
+import { checkRuntime, OLDEST_RUNTIME_VERSION, RUNTIME_VERSION } from '../format/runtimes.ts';
 import { markedVersion, markOf } from '../format/seal.ts';
-
-/**
- * The version of the behaviour of src/apps/typed, including the named logs of typed machines. Increment it with any
- * change that could make the same log entries produce different results, a different digest or a different snapshot.
- * The recorded history in test/golden/machines helps to detect such changes.
- */
-export const RUNTIME_VERSION = 6;
-/**
- * The oldest runtime version whose bundles this package can run. It must not exceed the runtime version of the last
- * release, or clusters of that release could not be upgraded.
- *
- * Old bundles must behave as they always did. So code that changes behaviour must check the machine's version, which
- * is the field `runtime` in parts.ts, against a row of ../format/runtimes.ts.
- */
-export const OLDEST_RUNTIME_VERSION = 4;
 
 let loaded = RUNTIME_VERSION;
 
@@ -41,15 +27,6 @@ let loaded = RUNTIME_VERSION;
  * before it loads the next bundle.
  */
 export const loadedVersion = (): number => loaded;
-
-/** Throws unless this package supports `version` of the runtime. `what` is the beginning of the error message. */
-export function checkRuntime(version: number, what: string): void {
-  if (version >= OLDEST_RUNTIME_VERSION && version <= RUNTIME_VERSION) return;
-  const known = `this release of scriptorium supports versions ${OLDEST_RUNTIME_VERSION} to ${RUNTIME_VERSION}`;
-  throw new Error(
-    `${what} version ${version} of the typed runtime, but ${known}; run a release that supports version ${version}, and do not skip releases when you upgrade`,
-  );
-}
 
 /**
  * Loads the code that runs typed machines. Only the threads that run one need it. The guards must not be installed yet
@@ -76,7 +53,7 @@ export const MACHINE_RUNTIME: MachineRuntime = {
     checkRuntime(version, 'the state machine was bundled for');
     loaded = version;
     const { whileLoading } = await loadRuntime();
-    return await whileLoading(text, evaluate, version);
+    return await whileLoading(text, evaluate);
   },
   dryRunQuery: Uint8Array.of(TYPED_QUERY.fit),
   probesFor,

@@ -60,14 +60,10 @@ export class CodeHistory {
     return this.#codes;
   }
 
-  /**
-   * Takes the history from a snapshot. Version 4 of the runtime has written none.
-   * @param version - The version of the state in the snapshot.
-   * @param replaced - In a code upgrade from that version, the hash of the code that has made the snapshot.
-   */
-  restore(codes: Codes, version: number, replaced: string | undefined): void {
+  /** Takes the history from a snapshot. */
+  restore(codes: Codes): void {
     const announced = this.#codes.at(-1);
-    this.#codes = replaced === undefined ? codes : [...codes, { id: codeIdOf(replaced), version }];
+    this.#codes = codes;
     if (announced !== undefined) this.add(announced.id);
   }
 }

@@ -8,8 +8,6 @@ import type { Entry } from '../../../node/machine/entry.ts';
 import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
 import { type Call, type CallOutcome, hasErrorMessage, OUTCOME } from '../format/calls.ts';
 import type { CommandContext, Handler, TimerOptions } from '../format/definition.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
-import { logOf } from '../rollback/trace.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import { OTHER_CODE } from './code-history.ts';
@@ -86,7 +84,7 @@ export class Commands {
     // The methods are arrow functions, so that a handler may destructure its context.
     this.#context = Object.freeze({
       settings: definition.context.settings,
-      ...logOf(parts.runtime >= RUNTIME_WITH.telemetry ? parts.recorder.log : undefined),
+      log: parts.recorder.log,
       get now() {
         return entry().timestampMillis;
       },
@@ -182,7 +180,7 @@ export class Commands {
     // As long as `kept` holds the state from before a migration, record each call, so that a rollback can replay it.
     const trace = kept.isEmpty ? null : kept.trace(entry);
     // Only a client can be told of a dropped field. A timer's input was accepted when the timer was set.
-    const mustKeepFields = this.#parts.runtime >= RUNTIME_WITH.wholeInputs && !isTimer && !isRehearsal;
+    const mustKeepFields = !isTimer && !isRehearsal;
     const input = mustKeepFields
       ? validatedWhole(handler, name, call.input, entry)
       : validated(handler, name, decodeValue(call.input));

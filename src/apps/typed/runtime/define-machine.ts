@@ -22,9 +22,7 @@ import type {
   ShardKey,
 } from '../format/definition.ts';
 import { DEFAULT_REVISION } from '../format/revisions.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { IDEMPOTENCY_RANGES } from '../keys/options.ts';
-import { loadedVersion } from './bundle.ts';
 import { markOrigin } from './origin.ts';
 
 const FIELDS = [
@@ -45,15 +43,7 @@ const DAY_MILLIS = 24 * 60 * 60 * 1000;
 const BOUNDS = {
   rollback: {
     keepMillis: { min: 0, defaultValue: DAY_MILLIS, max: 2 ** 45 },
-    maxCalls: {
-      min: 1,
-      // A bundle is evaluated while its runtime version is the loaded one, so old bundles keep their default.
-      // They keep it under a newer runtime too, as if their source had named it.
-      get defaultValue() {
-        return loadedVersion() >= RUNTIME_WITH.longRollbacks ? 1_000_000 : 100_000;
-      },
-      max: 8_000_000,
-    },
+    maxCalls: { min: 1, defaultValue: 1_000_000, max: 8_000_000 },
   },
 };
 const MAX_VERSION = 2 ** 31;

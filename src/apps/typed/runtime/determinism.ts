@@ -9,7 +9,6 @@
 import Module from 'node:module';
 import net from 'node:net';
 import timers from 'node:timers';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { freezeBuiltIns, isChangeOfFrozen } from '../guards/built-ins.ts';
 import { guardClock, guardRandomness, resetLoadingEntry } from '../guards/clock.ts';
 import { shieldConsole } from '../guards/console.ts';
@@ -33,13 +32,8 @@ let lastBundle: string | null = null;
 /**
  * Runs `load`, which evaluates a machine's bundle, under the guards. This freezes the thread's built-in objects
  * permanently, so call it only in a thread that is dedicated to state machines.
- * @param runtime - The version of the typed runtime that the bundle was made for.
  */
-export async function whileLoading<Result>(
-  bundle: string,
-  load: () => Promise<Result>,
-  runtime: number,
-): Promise<Result> {
+export async function whileLoading<Result>(bundle: string, load: () => Promise<Result>): Promise<Result> {
   installDeterminismGuards();
   Error.stackTraceLimit = MAX_FRAMES;
   // A bundle may install a `Temporal` polyfill, which a different bundle must not inherit. Keep the polyfill if the
@@ -49,7 +43,7 @@ export async function whileLoading<Result>(
   // Freeze before any module loads, so that code sees the same globals in a fresh worker as after a deploy.
   freezeBuiltIns();
   resetLoadingEntry();
-  guardForRuntime(runtime);
+  shieldConsole();
   try {
     return await withinLoading(load);
   } catch (error) {
@@ -57,13 +51,8 @@ export async function whileLoading<Result>(
       error.message += ` (${placeOf(error)}); built-in objects are frozen in a state machine, so a polyfill cannot install itself; import its exports instead`;
     throw error;
   } finally {
-    guardForRuntime(runtime);
+    shieldConsole();
   }
-}
-
-/** Sets up the guards that depend on the version of the typed runtime. */
-export function guardForRuntime(runtime: number): void {
-  shieldConsole(runtime >= RUNTIME_WITH.shieldedConsole);
 }
 
 /**
@@ -75,7 +64,7 @@ export function withTemporaryGuards<Result>(work: () => Result): Result {
   try {
     return temporarily(() => {
       installDeterminismGuards();
-      shieldConsole(true);
+      shieldConsole();
       return work();
     });
   } finally {

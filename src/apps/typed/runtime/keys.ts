@@ -2,23 +2,22 @@
  * Makes a call with an idempotency key take effect once. The keys are stored in ../keys/table.ts, which says when a key
  * is forgotten and when a new key is refused.
  *
- * Version 4 of the typed runtime stores its keys in another table (../keys/version-4.ts). Its keys cannot be converted
- * when version 5 takes over, because the new table needs hashes that the old table lacks. So a key is looked up in both
- * tables. Under version 5, the old table only shrinks, as its keys expire, and does not count towards any limit.
+ * Release 0.3.0 had a second table, for the keys of older releases. Its snapshots and digests name that table even when
+ * it is empty, so this file does too.
  */
 
 import type { Bound } from '../../../base/alarms/bounds.ts';
+import { olderData } from '../../../base/releases.ts';
 import { rethrowFailedAllocation } from '../../../node/machine/failed-allocation.ts';
-import { joinFrozen } from '../../../node/machine/freezing/pieces.ts';
+import { frozenValue, joinFrozen } from '../../../node/machine/freezing/pieces.ts';
 import type { FrozenState } from '../../../node/machine/frozen-state.ts';
+import { u32 } from '../../../wire/codec.ts';
 import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, IdempotencyOptions } from '../format/definition.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
 import { boundsOf, noRoom } from '../keys/bounds.ts';
 import { fingerprintOf, idOf } from '../keys/hashes.ts';
-import { type Lifetime, lifetimeOf, limitsOf, version4OptionsOf } from '../keys/options.ts';
+import { type Lifetime, lifetimeOf, limitsOf } from '../keys/options.ts';
 import { beginsKeyTable, KeyTable } from '../keys/table.ts';
-import { Version4Keys } from '../keys/version-4.ts';
 import { decodeValue } from '../values/index.ts';
 import { outcomeOf } from './outcomes.ts';
 
@@ -36,24 +35,17 @@ const KEY_REUSED = outcomeOf(
   OUTCOME.keyReused,
   'this idempotency key was used with another command or input; take a new key',
 );
-const VERSION_4_FULL = outcomeOf(
-  OUTCOME.overloaded,
-  'no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys',
-);
+const NO_OLDER_KEYS = { digest: '0 0', freeze: () => frozenValue('the idempotency keys', u32, 0) };
 
 export class IdempotencyKeys {
   readonly #options: IdempotencyOptions;
   readonly #table: KeyTable;
-  readonly #version4: Version4Keys;
-  readonly #isVersion4: boolean;
   /** The lifetime of new keys, by the name of the command. */
   readonly #lifetimes: ReadonlyMap<string, Lifetime>;
 
-  constructor({ idempotency, commands }: CheckedDefinition, runtime: number) {
+  constructor({ idempotency, commands }: CheckedDefinition) {
     this.#options = idempotency;
     this.#table = new KeyTable(limitsOf(idempotency));
-    this.#version4 = new Version4Keys(version4OptionsOf(idempotency));
-    this.#isVersion4 = runtime < RUNTIME_WITH.keyWindows;
     this.#lifetimes = new Map(Object.keys(commands).map((name) => [name, lifetimeOf(idempotency, name)]));
   }
 
@@ -83,10 +75,6 @@ export class IdempotencyKeys {
   recall(call: Call, id: string, nowMillis: number): CallOutcome | null {
     const table = this.#table;
     const scope = scopeOf(call);
-    this.#version4.forgetExpired(nowMillis);
-    const inherited = scope === '' ? this.#version4.recall(call) : null;
-    if (inherited !== null) return inherited === 'other' ? KEY_REUSED : inherited;
-    if (this.#isVersion4) return this.#version4.isFull ? VERSION_4_FULL : null;
     table.age(nowMillis, AGED_BY_CALL);
     const address = table.find(id);
     if (address !== null)
@@ -103,12 +91,9 @@ export class IdempotencyKeys {
    */
   remember(call: Call, id: string, outcome: CallOutcome, nowMillis: number): void {
     if (outcome.status !== OUTCOME.returned && outcome.status !== OUTCOME.refused) return;
-    if (this.#isVersion4) this.#version4.remember(call, outcome, nowMillis);
-    else {
-      const lifetime = this.#lifetimes.get(call.name) as Lifetime;
-      const key = { scope: scopeOf(call), command: call.name, lifetime, id, fingerprint: fingerprintOf(call) };
-      this.#table.add(key, outcome, nowMillis);
-    }
+    const lifetime = this.#lifetimes.get(call.name) as Lifetime;
+    const key = { scope: scopeOf(call), command: call.name, lifetime, id, fingerprint: fingerprintOf(call) };
+    this.#table.add(key, outcome, nowMillis);
   }
 
   /** Applies the command `expire`. */
@@ -126,23 +111,24 @@ export class IdempotencyKeys {
   }
 
   measureBounds(): Bound[] {
-    return this.#isVersion4 ? this.#version4.measureBounds() : boundsOf(this.#table);
+    return boundsOf(this.#table);
   }
 
   digest(): string {
-    return this.#table.isEmpty ? this.#version4.digest() : `${this.#version4.digest()} ${this.#table.digest()}`;
+    return this.#table.isEmpty ? NO_OLDER_KEYS.digest : `${NO_OLDER_KEYS.digest} ${this.#table.digest()}`;
   }
 
-  /** An empty table is left out, so the snapshots of version 4 have the format that they always had. */
+  /** An empty table is left out. */
   freeze(): FrozenState {
-    return this.#table.isEmpty ? this.#version4.freeze() : joinFrozen([this.#table.freeze(), this.#version4.freeze()]);
+    return this.#table.isEmpty ? NO_OLDER_KEYS.freeze() : joinFrozen([this.#table.freeze(), NO_OLDER_KEYS.freeze()]);
   }
 
   restore(next: () => Uint8Array): void {
     const first = next();
     const hasTable = beginsKeyTable(first);
     if (hasTable) this.#table.restore(first, next);
-    this.#version4.restore(hasTable ? next() : first, next);
+    if (u32.decode(hasTable ? next() : first) > 0)
+      throw olderData('the state still has idempotency keys of version 4 of the typed runtime');
   }
 }
 

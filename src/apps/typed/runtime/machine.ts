@@ -60,17 +60,17 @@ import type { CheckedDefinition } from '../format/definition.ts';
 import type { Probe } from '../format/probes.ts';
 import { type Revisions, revisionsOf } from '../format/revisions.ts';
 import type { ApprovedPlan } from '../format/rollback.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
+import { RUNTIME_VERSION, RUNTIME_WITH } from '../format/runtimes.ts';
 import type { StateRequest } from '../format/state.ts';
 import type { LogLine } from '../format/telemetry.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';
 import { measureTypedBounds } from './bounds.ts';
-import { loadedVersion, RUNTIME_VERSION } from './bundle.ts';
+import { loadedVersion } from './bundle.ts';
 import { OTHER_CODE } from './code-history.ts';
 import { Commands } from './commands.ts';
 import { checkDefinitionSummary, type DefinitionSummary, summarizeDefinition } from './definition-summary.ts';
-import { guardForRuntime, installDeterminismGuards, within, withoutClockOrRandomness } from './determinism.ts';
+import { installDeterminismGuards, within, withoutClockOrRandomness } from './determinism.ts';
 import { outcomeOf } from './outcomes.ts';
 import { openSnapshot, Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
@@ -137,13 +137,12 @@ export class TypedMachine implements BuiltInStateMachine {
       if (kind === PLACEMENT_COMMAND.place) return void this.#parts.place(PLACE.decode(command));
       if (kind === PLACEMENT_COMMAND.evictKeys) return void this.#parts.keys.evictLingering();
     }
-    const mayReceive = this.#parts.runtime >= RUNTIME_WITH.deliveries;
-    if (kind === TYPED_COMMAND.skipDelivery && mayReceive)
+    if (kind === TYPED_COMMAND.skipDelivery)
       return skipDelivery(this.#parts.logs, SKIP_DELIVERY.decode(command), context);
     const delivery = isDelivery(command, this.#parts.runtime) ? decodeDelivery(command) : null;
     if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire && delivery === null)
       throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
-    const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command, this.#parts.runtime) : null;
+    const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
     this.#hasApplied = true;
     const { recorder } = this.#parts;
     const isReported = context.isReported === true || recorder.onLine !== null;
@@ -198,7 +197,7 @@ export class TypedMachine implements BuiltInStateMachine {
     return this.#parts.snapshot();
   }
 
-  freeze(): FrozenState | null {
+  freeze(): FrozenState {
     return this.#parts.freeze();
   }
 
@@ -279,7 +278,6 @@ export class TypedMachine implements BuiltInStateMachine {
   /** Begins again with a newer runtime than the bundle names (see bundle.ts). Nothing has been applied yet. */
   #raiseRuntime(runtime: number): void {
     const { codes, recorder } = this.#parts;
-    guardForRuntime(runtime);
     this.#begin(runtime);
     for (const id of codes.ids) this.#parts.codes.add(id);
     this.#parts.recorder.onLine = recorder.onLine;
@@ -288,7 +286,7 @@ export class TypedMachine implements BuiltInStateMachine {
   #answer(query: Uint8Array): CallOutcome[] {
     switch (query[0]) {
       case TYPED_QUERY.query: {
-        const [call, ...others] = decodeCalls(query, this.#parts.runtime);
+        const [call, ...others] = decodeCalls(query);
         if (call === undefined || others.length > 0) throw new Error('a query must contain exactly one call');
         if (!this.#parts.codes.admits(call)) return [OTHER_CODE];
         return [answerQuery(this.#definition, this.#parts, call)];
@@ -318,7 +316,7 @@ export class TypedMachine implements BuiltInStateMachine {
       case TYPED_QUERY.state:
         return [statePage(this.#definition, this.#parts, decodeValue(query.subarray(1)) as StateRequest)];
       case TYPED_QUERY.describe:
-        return [describe(this.#definition, this.#parts)];
+        return [describe(this.#definition, this.#parts, this.handlerRevisions)];
       default:
         throw new Error(`a typed state machine has no query of kind ${query[0]}; ${REMEDY}`);
     }

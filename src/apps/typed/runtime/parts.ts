@@ -7,7 +7,7 @@
  *
  * A snapshot is a sequence of byte arrays, called pieces:
  * 1. `u32 MAGIC`, `u8` runtime version, the machine's name, `u32` version of the state, `u32` checksum of the events.
- *    If the snapshot has trace contexts, a `u8` 1 follows. From runtime 5 on, the history of the code comes last
+ *    If the snapshot has trace contexts, a `u8` 1 follows. The history of the code comes last
  *    (code-history.ts). It never begins with that byte.
  * 2. A JSON array with the names of the top-level fields that the machine's `state()` declares. From runtime 6 on, a
  *    piece with the placement follows (../../placement/format.ts).
@@ -24,13 +24,12 @@ import * as codec from '../../../wire/codec.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { PLACEMENT, type Placement, UNPLACED } from '../../placement/format.ts';
 import { CALL_NAME } from '../format/calls.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
+import { checkRuntime, RUNTIME_WITH } from '../format/runtimes.ts';
 import { KeptStates } from '../rollback/kept-states.ts';
 import { Recorder } from '../telemetry/recorder.ts';
 import { TraceContexts } from '../telemetry/trace-contexts.ts';
-import { MAX_TIMERS, TimerTable } from '../timers/table.ts';
+import { TimerTable } from '../timers/table.ts';
 import { Store } from '../values/index.ts';
-import { checkRuntime } from './bundle.ts';
 import { CODES, CodeHistory } from './code-history.ts';
 import { Events } from './events.ts';
 import { IdempotencyKeys } from './keys.ts';
@@ -111,17 +110,14 @@ export class Parts {
   constructor(definition: ConfiguredDefinition, runtime: number) {
     this.#definition = definition;
     this.runtime = runtime;
-    this.logs = new LogTable(runtime >= RUNTIME_WITH.logsVersion7 ? 7 : runtime >= RUNTIME_WITH.logsVersion6 ? 6 : 5);
+    this.logs = new LogTable(runtime >= RUNTIME_WITH.logsVersion7 ? 7 : 6);
     this.traces = new TraceContexts(this.logs);
-    this.timers = new TimerTable(
-      () => this.logs.ledger.admitsCopies,
-      runtime >= RUNTIME_WITH.timerLimit ? MAX_TIMERS : null,
-    );
+    this.timers = new TimerTable(() => this.logs.ledger.admitsCopies);
     this.events = new Events(this.logs, definition.events, this.traces);
     this.timers.watcher = this.traces;
     this.recorder = new Recorder(definition, this.traces, () => this.store);
-    this.keys = new IdempotencyKeys(definition, runtime);
-    this.kept = new KeptStates(definition.rollback, runtime);
+    this.keys = new IdempotencyKeys(definition);
+    this.kept = new KeptStates(definition.rollback);
     this.codes = new CodeHistory(definition.version);
     this.store = initialStore(definition);
     this.#fields = fieldsOf(this.store);
@@ -148,40 +144,26 @@ export class Parts {
     return hash('sha256', parts.join(' ')).slice(0, 32);
   }
 
-  /** Returns null if the runtime writes a format that cannot be frozen. */
-  freeze(): FrozenState | null {
-    return this.runtime < RUNTIME_WITH.freezing ? null : joinFrozen([this.#freezeAllButStore(), this.store.freeze()]);
+  freeze(): FrozenState {
+    return joinFrozen([this.#freezeAllButStore(), this.store.freeze()]);
   }
 
   *snapshot(): Generator<Uint8Array, void> {
-    if (this.runtime >= RUNTIME_WITH.freezing) yield* snapshotOf(() => this.#freezeAllButStore());
-    else {
-      yield* snapshotOf(() => this.#freezeHead());
-      yield* this.kept.snapshot();
-      yield* snapshotOf(() => this.keys.freeze());
-      yield* this.timers.snapshot();
-      yield* this.logs.snapshot();
-    }
+    yield* snapshotOf(() => this.#freezeAllButStore());
     yield* this.store.snapshot();
   }
 
   #freezeAllButStore(): FrozenState {
     const { kept, keys, timers, logs } = this;
-    return joinFrozen([
-      this.#freezeHead(),
-      kept.freeze(),
-      keys.freeze(),
-      timers.freeze(),
-      logs.freeze() as FrozenState,
-    ]);
+    return joinFrozen([this.#freezeHead(), kept.freeze(), keys.freeze(), timers.freeze(), logs.freeze()]);
   }
 
   /** Freezes what comes before the kept states. */
   #freezeHead(): FrozenState {
     const { runtime } = this;
     const { name, version } = this.#definition;
-    const hasTraces = !this.traces.isEmpty && runtime >= RUNTIME_WITH.telemetry;
-    const codes = runtime >= RUNTIME_WITH.codeHistory ? this.codes.codes : [];
+    const hasTraces = !this.traces.isEmpty;
+    const { codes } = this.codes;
     const head = { magic: MAGIC, runtime, name, version, eventsChecksum: this.events.checksum, hasTraces, codes };
     const parts = [frozenValue('the head', HEAD, head), frozenValue('the names of the fields', FIELDS, this.#fields)];
     if (runtime >= RUNTIME_WITH.placement) parts.push(frozenValue('the placement', PLACEMENT, this.#placement));
@@ -206,11 +188,11 @@ export class Parts {
     };
     const rest = { [Symbol.iterator]: () => iterator };
     const next = (): Uint8Array => nextPiece(iterator);
-    const { version, hasTraces } = this.#readHead(head, runtime, change);
+    const { version, hasTraces } = this.#readHead(head);
     const fields = FIELDS.decode(next());
     if (runtime >= RUNTIME_WITH.placement) this.place(PLACEMENT.decode(next()));
     if (hasTraces) this.traces.restore(next);
-    this.kept.restore(next, runtime);
+    this.kept.restore(next);
     this.keys.restore(next);
     this.timers.restore(iterator);
     this.logs.restore(rest);
@@ -232,16 +214,12 @@ export class Parts {
    * Checks the first piece of a snapshot, restores the checksum of events and the history of the code, and returns the
    * version of the snapshot's state.
    */
-  #readHead(
-    piece: Uint8Array,
-    runtime: number,
-    change: CodeChange | undefined,
-  ): { readonly version: number; readonly hasTraces: boolean } {
+  #readHead(piece: Uint8Array): { readonly version: number; readonly hasTraces: boolean } {
     const { name, version, eventsChecksum, hasTraces, codes } = HEAD.decode(piece);
     if (name !== this.#definition.name)
       throw new Error(`the state belongs to the machine ${name}, and this code is named ${this.#definition.name}`);
     this.events.checksum = eventsChecksum;
-    this.codes.restore(codes, version, runtime < RUNTIME_WITH.codeHistory ? change?.from.hash : undefined);
+    this.codes.restore(codes);
     return { version, hasTraces };
   }
 }

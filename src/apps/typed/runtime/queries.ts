@@ -7,8 +7,7 @@
 import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { Handler } from '../format/definition.ts';
-import { DEFAULT_REVISION, revisionsOf } from '../format/revisions.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
+import { DEFAULT_REVISION, type Revisions } from '../format/revisions.ts';
 import { decodeValue } from '../values/index.ts';
 import { timerHandler, unknownName } from './commands.ts';
 import { refusalCount, withoutClockOrRandomness } from './determinism.ts';
@@ -45,20 +44,13 @@ export function answerQuery(definition: ConfiguredDefinition, parts: Parts, call
   }
 }
 
-function runQuery(
-  definition: ConfiguredDefinition,
-  { store, runtime, placement }: Parts,
-  { name, input }: Call,
-): CallOutcome {
+function runQuery(definition: ConfiguredDefinition, { store, placement }: Parts, { name, input }: Call): CallOutcome {
   const { queries, context } = definition;
   const outcomeOfError = (error: unknown): CallOutcome => outcomeOfThrown(error, name, MAX_ANSWER_BYTES, FROZEN_HINT);
   try {
     const handler = queries[name];
     if (handler === undefined) throw unknownName('query', name, queries);
-    const checked =
-      runtime >= RUNTIME_WITH.wholeInputs
-        ? validatedWhole(handler, name, input)
-        : validated(handler, name, decodeValue(input));
+    const checked = validatedWhole(handler, name, input);
     checkShardKey(definition, placement, name, checked);
     return store.view((state) => {
       try {
@@ -104,14 +96,14 @@ function checkInput(handler: Handler, name: string, input: Uint8Array): void {
 export function describe(
   { name, version, commands, queries, shardKeys }: ConfiguredDefinition,
   { runtime, codes }: Parts,
+  revisions: Revisions,
 ): CallOutcome {
-  const declared = [...revisionsOf({ commands, queries })].filter(([, revision]) => revision !== DEFAULT_REVISION);
+  const declared = [...revisions].filter(([, revision]) => revision !== DEFAULT_REVISION);
   const description: MachineDescription = {
     name,
     version,
     runtime,
-    // The snapshots of version 4 have no history, and an answer must be the same after a restore.
-    codes: runtime >= RUNTIME_WITH.codeHistory ? codes.ids : codes.ids.slice(-1),
+    codes: codes.ids,
     commands: Object.keys(commands),
     queries: Object.keys(queries),
     ...(shardKeys !== null && { shardKeys }),

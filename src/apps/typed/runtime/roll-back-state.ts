@@ -21,9 +21,8 @@ import {
   type RollbackCall,
   type RollbackGroup,
 } from '../format/rollback.ts';
-import { RUNTIME_WITH } from '../format/runtimes.ts';
 import type { KeptStates, RollbackTarget } from '../rollback/kept-states.ts';
-import { logOf, type Run, Trace } from '../rollback/trace.ts';
+import { type Run, Trace } from '../rollback/trace.ts';
 import { SILENT_LOG } from '../telemetry/recorder.ts';
 import type { TimerTable } from '../timers/table.ts';
 import { decodeValue, type Store } from '../values/index.ts';
@@ -70,7 +69,7 @@ export function rollBackState(
   definition: ConfiguredDefinition,
   from: number,
   past: RollbackTarget,
-  { kept, timers, runtime }: { readonly kept: KeptStates; readonly timers: TimerTable; readonly runtime: number },
+  { kept, timers }: { readonly kept: KeptStates; readonly timers: TimerTable },
   change?: CodeChange,
 ): void {
   const groups = new Map<string, RollbackGroup>();
@@ -84,7 +83,7 @@ export function rollBackState(
   for (const run of past.runs) {
     change?.progressed();
     const { name, index, key, input } = run;
-    const verdict = replay(definition, past.store, run, runtime);
+    const verdict = replay(definition, past.store, run);
     tally(name, verdict);
     const kind = verdict.fate === 'lost' ? 'lost' : 'other';
     if (verdict.fate !== 'replayed' && collectedBytes[kind] <= MAX_LISTED_BYTES) {
@@ -141,7 +140,7 @@ export function checkApprovedPlan({ fresh }: KeptStates, { from, to, groups }: A
 }
 
 /** Runs one recorded call with the old code, and compares its checksums with those of the original run. */
-function replay(definition: ConfiguredDefinition, store: Store, run: Run, runtime: number): Verdict {
+function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdict {
   const entry = new Entry(run.index, 0, run.timestampMillis);
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
@@ -153,7 +152,7 @@ function replay(definition: ConfiguredDefinition, store: Store, run: Run, runtim
   };
   const context: CommandContext = {
     settings: definition.context.settings,
-    ...logOf(runtime >= RUNTIME_WITH.telemetry ? SILENT_LOG : undefined),
+    log: SILENT_LOG,
     now: run.timestampMillis,
     index: run.index,
     random: () => entry.random(),

@@ -81,7 +81,7 @@ export class TimerTable {
    */
   #unresolvedOrder: Float64Array | null = null;
   readonly #mayFire: () => boolean;
-  readonly #maxTimers: number | null;
+  readonly #maxTimers: number;
   /** The number of timers, including those that were given up. */
   #count = 0;
   /** How many timers were ever set. This is also the sequence number of the next timer. */
@@ -112,15 +112,14 @@ export class TimerTable {
 
   /**
    * @param mayFire Timers fire only while it returns true. Its answer must depend on replicated state alone.
-   * @param maxTimers Null for version 4 of the runtime, which refuses no timer.
    */
-  constructor(mayFire = () => true, maxTimers: number | null = MAX_TIMERS) {
+  constructor(mayFire = () => true, maxTimers = MAX_TIMERS) {
     this.#mayFire = mayFire;
     this.#maxTimers = maxTimers;
   }
 
   get use(): BoundUse {
-    return { used: this.#count, limit: this.#maxTimers ?? MAX_TIMERS };
+    return { used: this.#count, limit: this.#maxTimers };
   }
 
   get stats(): TimerStats {
@@ -142,7 +141,7 @@ export class TimerTable {
     if (typeof millis !== 'number' || !(Math.abs(millis) <= MAX_DELAY_MILLIS))
       throw new RangeError(`the delay of a timer is ${String(millis)}; give milliseconds, for up to 100 years`);
     if (id !== undefined) checkId(id);
-    if (this.#maxTimers !== null && this.#count + this.#changes.size >= this.#maxTimers) this.#checkRoomFor(id);
+    if (this.#count + this.#changes.size >= this.#maxTimers) this.#checkRoomFor(id);
     const dueMillis = nowMillis + Math.max(0, Math.ceil(millis));
     const sequence = this.#set + this.#setByCommand++;
     this.#changes.set(
@@ -163,7 +162,7 @@ export class TimerTable {
     this.#changes.forEach((timer, key) => {
       count += Number(timer !== null) - Number(isInTable(key));
     });
-    if (count >= this.#maxTimers!)
+    if (count >= this.#maxTimers)
       throw new RangeError(`after: there are ${count} timers, which is the maximum; cancel some, or drop failed ones`);
   }
 

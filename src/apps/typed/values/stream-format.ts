@@ -1,7 +1,7 @@
 /**
  * Writes and reads a whole state as one encoded value, followed by its digest (docs/internals/value-format.md). Equal
- * states have equal bytes in this form, whatever their pages are. It is the snapshot of version 4 of the typed runtime,
- * and the form of a kept state.
+ * states have equal bytes in this form, whatever their pages are. It is the form of a kept state, and of a snapshot
+ * that is not written from a frozen state.
  */
 
 import { ValueReader } from './decode.ts';

@@ -14,8 +14,8 @@ import type { WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { alarmsAbout, checkHealth, healthOf, stateOf } from '../../../ops/operator/health/checker.ts';
 import { titleOf } from '../../../ops/operator/health/facts.ts';
+import { describeVersions } from '../../../ops/operator/health/hosts.ts';
 import { type DerivedAlarmCode, describe } from '../../../ops/operator/health/kinds.ts';
-import { describeVersions } from '../../../ops/operator/health/protocols.ts';
 import { describeServices } from '../../../ops/operator/health/services.ts';
 import {
   answered,

@@ -12,7 +12,7 @@ export const CLOSE_POLICY = 1008;
 export const CLOSE_TOO_BIG = 1009;
 /** Code 1013: the port has too many connections, or this connection has too many unsent bytes. */
 export const CLOSE_TRY_LATER = 1013;
-/** Our own code: the server was told to stop. Older builds take it for an ordinary close. */
+/** Our own code: the server was told to stop. */
 export const CLOSE_GOODBYE = 4001;
 
 /** Whether a request has failed because the server closed the link in an orderly way, as it does when it stops. */

@@ -185,9 +185,7 @@ export class BulkScanner {
     if (bulk !== 'damaged') this.#damaged.delete(index);
     else if (!this.#damaged.has(index)) this.#damaged.set(index, systemClock.now());
     if (typeof bulk === 'string') return;
-    const { kind, run } = bulk;
-    // Only earlier builds have logged plans. If a plan's data blob is in use, a quorum has it, and repair fetches it.
-    if (kind === 'plan') return;
+    const { run } = bulk;
     this.#lastDataBlob = Math.max(this.#lastDataBlob, run.dataBlob === 0 ? index : run.dataBlob);
     if (run.blocks === 0 || !wants(run.dataBlob)) return;
     await files.kept.hold(run.segment);

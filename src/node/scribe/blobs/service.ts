@@ -193,8 +193,6 @@ export class BlobService {
         return await this.#markVerified(call.id, call.verification);
       case 'discardObject':
         return labels.unverified.some(({ id }) => id === call.id) ? labels.drop(call.id) : undefined;
-      case 'awaitDataBlob':
-        throw new ScriptoriumError('RANGE_GONE', 'this scribe does not assemble data blobs from plans; upload it');
       case 'keepOutOfLineValues':
         return await scanner.reach(call.through).then(() => scanner.keep());
       case 'retainDataBlobs': {

@@ -130,7 +130,6 @@ export class BlobStore {
           (sum, { bytes }) => sum + bytes,
           0,
         ),
-        hasChunkedSnapshot: labels.all.some(({ snapshot }) => snapshot?.chunked !== undefined),
         damaged: damaged.slice(0, MAX_LISTED),
         missing: missing.slice(0, MAX_LISTED).map(({ id, verified }) => incomplete(id, verified?.snapshot ?? null)),
         repaired: repair.repaired.objects,

@@ -18,7 +18,7 @@ export class CommitTally {
   bytes = 0;
   /** Size of the committed batches of commands. */
   commandBytes = 0;
-  /** Bytes that a rebuild of the state would read: all batches except out-of-line values and plans of data blobs. */
+  /** Bytes that a rebuild of the state would read: all batches except out-of-line values. */
   replayBytes = 0;
   /** Index of the last entry that may have changed the state. */
   lastChange: Index;

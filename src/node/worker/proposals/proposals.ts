@@ -302,7 +302,7 @@ export class Proposals {
   }
 
   #sealBulk(at: BatchPlace, place: DataBlobRange, { content, buffer }: Bulk, now: number): Batch {
-    const batch = encodeBulkInPlace('outOfLineValue', at, place, content);
+    const batch = encodeBulkInPlace(at, place, content);
     this.#uncommitted.push({ batch, buffer, proposals: [], queuedAt: now, encodedAt: now, committedAt: now });
     return batch;
   }

@@ -70,7 +70,6 @@ export class Snapshots {
    * Null after a success.
    */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
-  #unchunkedIndex: Index | null = null;
 
   constructor(worker: RunningWorker, guard: ReplayGuard, stateHashWriter: StateHashWriter | null) {
     this.#stateHashWriter = stateHashWriter;
@@ -87,7 +86,6 @@ export class Snapshots {
       lastError: this.#failed?.error ?? null,
       failures: this.#failed?.count ?? 0,
       logBytes,
-      ...(this.#unchunkedIndex !== null && { unchunkedIndex: this.#unchunkedIndex }),
     };
   }
 
@@ -259,7 +257,6 @@ export class Snapshots {
         SnapshotStorage.marking(this.#worker, async (storage) => {
           const verified = await attempt(storage);
           this.#guard.checkMaySnapshot(); // check again: the snapshot may include entries applied since the first check
-          if (storage.isDeniedChunks) this.#unchunkedIndex = verified.id.index;
           return verified;
         });
       // The scribes may have found damage in what the snapshot has reused. They now know, and it is written anew.

@@ -18,7 +18,6 @@ import type { RunningWorker } from '../running-worker.ts';
 export class SnapshotStorage {
   readonly #worker: RunningWorker;
   #stored: Snapshot | null = null;
-  #isDeniedChunks = false;
 
   private constructor(worker: RunningWorker) {
     this.#worker = worker;
@@ -80,13 +79,7 @@ export class SnapshotStorage {
   async finish(writer: SnapshotWriter, described: Described): Promise<Snapshot> {
     assert(this.#stored === null, 'an attempt stores at most one snapshot');
     this.#stored = await writer.finish(described);
-    this.#isDeniedChunks = writer.isDeniedChunks;
     return this.#stored;
-  }
-
-  /** True if this attempt has stored a large state as one blob, because some server might not read chunks. */
-  get isDeniedChunks(): boolean {
-    return this.#isDeniedChunks;
   }
 
   get #members(): ReturnType<typeof storageOf> {

@@ -23,7 +23,6 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import { commitQuorumOf } from '../../../core/quorum.ts';
 import type { ArchiveSetting, ArchiveWorker, Configuration, ScribeMember } from '../../../core/types.ts';
-import { REMEMBERED_MILLIS } from '../../../net/links/older-workers.ts';
 import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import { HEX_128, ID_PATTERN } from '../../../wire/fields.ts';
@@ -33,6 +32,8 @@ import { type Survey, sharingWorkerIn, workersToList } from './archive-workers.t
 import { keyState, type OwnArchive } from './open.ts';
 import { archiveStats, FAILING_ARCHIVE, UNLISTED_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
+/** A worker that has been away for this long counts as gone for good. */
+export const REMEMBERED_MILLIS = 10 * 60_000;
 const POLL_MILLIS = 2000;
 /**
  * A problem is reported only after this many consecutive polls have found it. A new learner needs time to write its

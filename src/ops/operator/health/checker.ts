@@ -17,7 +17,6 @@ import { checkDisks } from './disks.ts';
 import { about, type ClusterFacts, leaderIn, serversIn } from './facts.ts';
 import { checkHosts } from './hosts.ts';
 import { checkNetwork } from './network.ts';
-import { checkProtocols } from './protocols.ts';
 import { checkScribes } from './scribes.ts';
 import { checkSecrets } from './secrets.ts';
 import { checkServing } from './serving.ts';
@@ -50,7 +49,6 @@ const RULES = [
   checkSnapshots,
   checkDisks,
   checkHosts,
-  checkProtocols,
   checkSecrets,
   checkZones,
   raisedByServers,

@@ -31,10 +31,6 @@ export const serversIn = (facts: ClusterFacts): readonly ServerStatus[] => [
   ...facts.cluster.workers,
 ];
 
-/** True if a scribe that has answered holds a snapshot in chunks. */
-export const hasChunkedSnapshot = (facts: ClusterFacts): boolean =>
-  scribesIn(facts).some(({ objects }) => objects.hasChunkedSnapshot === true);
-
 export const idOf = (server: ServerStatus): string => (isScribe(server) ? server.scribeId : server.workerId);
 export const titleOf = (server: ServerStatus): string => `${isScribe(server) ? 'scribe' : 'worker'} ${idOf(server)}`;
 /** Returns the fields that mark an alarm as being about this server. */

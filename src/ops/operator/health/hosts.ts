@@ -3,7 +3,7 @@ import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatSpan } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { HostStatus } from '../../../net/status/process-status.ts';
-import { type ClusterFacts, serversIn, titleOf } from './facts.ts';
+import { type ClusterFacts, idOf, serversIn, titleOf } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** A clock that is off by this much is reported. For comparison, synchronized clocks differ by about 10 ms. */
@@ -92,4 +92,14 @@ export function checkHosts(facts: ClusterFacts): readonly Alarm[] {
       ].map((found) => ({ ...found, server }));
     }),
   ];
+}
+
+/** Returns one line of text for each software version in use, with the servers that run it. */
+export function describeVersions(facts: ClusterFacts): readonly string[] {
+  const ids = new Map<string, string[]>();
+  for (const server of serversIn(facts)) {
+    const version = `${server.host.version}, protocol ${server.host.protocol}`;
+    ids.set(version, [...(ids.get(version) ?? []), idOf(server)]);
+  }
+  return [...ids].map(([version, names]) => `version of ${[...new Set(names)].join(', ')}: ${version}`);
 }

@@ -156,16 +156,6 @@ export const DERIVED_ALARMS = {
     costs: 'the old version lacks bug fixes, and may refuse links from newer servers',
     remedy: 'install the version that the other servers run, and restart one server after the other',
   },
-  'mixed-protocols': {
-    severity: 'warning',
-    costs: 'features that need the newer protocol are refused',
-    remedy: 'finish the upgrade, or downgrade while that is still possible',
-  },
-  'unchunked-snapshots': {
-    severity: 'warning',
-    costs: 'each snapshot writes and archives the whole state, and not only what has changed',
-    remedy: 'upgrade or start the servers that the alarm names, or remove a scribe that is gone for good',
-  },
   'few-descriptors': {
     severity: 'warning',
     costs: 'clients are refused, and a scribe without descriptors stores nothing new',

@@ -7,8 +7,7 @@ import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
-import { answered } from '../monitor/cluster-status.ts';
-import { about, type ClusterFacts, hasChunkedSnapshot, leaderIn, scribesIn, serversIn, titleOf } from './facts.ts';
+import { about, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /**
@@ -40,27 +39,6 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
     found.push(alarm('overdue-snapshot', { subject: CLUSTER, message }));
   }
   return found;
-}
-
-/**
- * Checks that a large state is not being written in full for want of chunks. The alarm needs both the effect and its
- * cause: the newest snapshot was written in full, and the next one would be too. So a restart between two snapshots
- * raises nothing, and the alarm ends with its cause, although the next snapshot may be days away. The causes are those
- * of `allReadChunks` in net/rpc/snapshot-writer.ts.
- */
-function checkChunks(facts: ClusterFacts): readonly Alarm[] {
-  const { scribes, workers } = facts.cluster;
-  const newest = Math.max(0, ...scribesIn(facts).map(({ snapshot }) => snapshot?.index ?? 0));
-  if (!workers.some(({ snapshots }) => snapshots.unchunkedIndex === newest)) return [];
-  const older = serversIn(facts).filter(({ host }) => host.readsChunks !== true);
-  const silent = hasChunkedSnapshot(facts) ? [] : scribes.filter((scribe) => !answered(scribe));
-  const causes = [
-    ...older.map((server) => `${titleOf(server)} cannot read chunks`),
-    ...silent.map(({ scribeId }) => `scribe ${scribeId} does not answer, and may be unable to read chunks`),
-  ];
-  if (causes.length === 0) return [];
-  const message = `the snapshot at entry ${newest} was written in full, as the next will be: ${causes.join('; ')}`;
-  return [alarm('unchunked-snapshots', { subject: CLUSTER, message })];
 }
 
 const describe = (objects: ObjectsStatus['damaged']): string =>
@@ -110,7 +88,6 @@ export function checkSnapshots(facts: ClusterFacts): readonly Alarm[] {
   const scribes = scribesIn(facts);
   return [
     ...(leader === null ? [] : checkTaking(leader, scribes)),
-    ...checkChunks(facts),
     ...scribes.flatMap(checkObjects),
     ...scribes.flatMap(checkDataBlobs),
   ];

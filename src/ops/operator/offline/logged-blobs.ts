@@ -39,7 +39,7 @@ export async function readLoggedBlobs(directory: string, scribeId: string, shard
 function readOnce(directory: string, scribeId: string, shard: number): Promise<LoggedBlobs> {
   const view = new (addon().NativeView)();
   const read = async (): Promise<LoggedBlobs> => {
-    const log = (await view.open(resolve(directory), scribeId)).find(({ sublog }) => sublog === shard);
+    const log = (await view.open(resolve(directory), scribeId)).sublogs.find(({ sublog }) => sublog === shard);
     const runs: Run[] = [];
     let coldThrough = 0;
     for (let next = (log?.logStart.index ?? 0) + 1; next <= (log?.tail.index ?? 0); )

@@ -292,28 +292,13 @@ test('a watch goes on across a deploy, and a changed watch begins with it', asyn
   await Promise.all([notes.return(), offers.return()]);
 });
 
-test('under runtime 4, a changed call waits too, and a refusal does not claim to know of its key', async () => {
-  const { callerOf, deploy } = await cluster(1, 4);
-  const { commands, tell } = callerOf(2);
-  tell('refused');
-  await commands.note('a');
-  await assert.rejects(commands.price('b'), NOT_EXECUTED);
-  await assert.rejects(commands.price('c', { idempotencyKey: 'k' }), { code: 'CODE_DIFFERS', outcome: 'unknown' });
-  tell('waiting');
-  const waiting = commands.price('d', LONG);
-  await turns();
-  await deploy(2);
-  tell('running');
-  assert.deepEqual([await waiting, await callerOf(1).commands.price('e')], [2, 2]);
-});
-
-test('unchanged calls go on when a rollback brings a bundle of runtime 4 back', async () => {
-  const { callerOf, deploy } = await cluster(2);
+test('unchanged calls go on when a rollback brings a bundle of an older runtime back', async () => {
+  const { callerOf, deploy } = await cluster(2, 6);
   const [writer, reader, watcher] = [callerOf(2), callerOf(2), callerOf(2)];
   const notes = watcher.watch.notes();
   await Promise.all([writer.commands.note('a'), reader.queries.notes()]);
   await notes.next();
-  await deploy(1, { runtime: 4 });
+  await deploy(1, { runtime: 5 });
   await writer.commands.note('b');
   assert.deepEqual([await reader.queries.notes(), (await notes.next()).value], ['a b', 'a b']);
   await notes.return();

@@ -2,10 +2,8 @@
 import assert from 'node:assert/strict';
 import crypto from 'node:crypto';
 import { test } from 'node:test';
-import { MACHINE_RUNTIME } from '../../../../src/apps/typed/runtime/bundle.ts';
 import { refusalCount, whileLoading, within } from '../../../../src/apps/typed/runtime/determinism.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
-import { Counter } from '../keys/counter.ts';
 
 let calls = 0;
 const draw = (): unknown => [calls++, Math.random()];
@@ -30,7 +28,7 @@ const PATCHES: Record<string, () => unknown> = {
 
 for (const [name, patch] of Object.entries(PATCHES))
   test(`console.log draws none of a command's random numbers after ${name}`, async () => {
-    await whileLoading('', async () => patch(), 5);
+    await whileLoading('', async () => patch());
     calls = 0;
     assert.equal(
       drawnAfter(() => console.log()),
@@ -40,7 +38,7 @@ for (const [name, patch] of Object.entries(PATCHES))
   });
 
 test('a method that a command patches draws none of its random numbers either', async () => {
-  await whileLoading('', async () => {}, 5);
+  await whileLoading('', async () => {});
   assert.equal(
     drawnAfter(() => Object.assign(console, { info: draw }).info()),
     UNDISTURBED,
@@ -48,28 +46,11 @@ test('a method that a command patches draws none of its random numbers either', 
 });
 
 test('a patched method that the guards refuse does not fail the command', async () => {
-  await whileLoading('', async () => Object.assign(console, { warn: () => crypto.randomUUID() }), 5);
+  await whileLoading('', async () => Object.assign(console, { warn: () => crypto.randomUUID() }));
   const before = refusalCount();
   assert.equal(
     drawnAfter(() => console.warn()),
     UNDISTURBED,
   );
   assert.equal(refusalCount(), before);
-});
-
-test('in a bundle of runtime 4, a patched method draws from the entry as it always did', async () => {
-  await whileLoading('', async () => Object.assign(console, { log: draw }), 4);
-  assert.notEqual(
-    drawnAfter(() => console.log()),
-    UNDISTURBED,
-  );
-});
-
-test('a bundle of runtime 4 that restores a state of runtime 5 is shielded from then on', async () => {
-  const state = await Counter.ofRuntime(5);
-  await MACHINE_RUNTIME.load('// typed runtime 4\n', async () => Object.assign(console, { log: draw }));
-  const { log } = console;
-  assert.notEqual(drawnAfter(log), UNDISTURBED);
-  new Counter({}, state);
-  assert.equal(drawnAfter(log), UNDISTURBED);
 });

@@ -1,7 +1,8 @@
 /** A machine for tests of idempotency keys. Each run of a command returns a new number, so a repeat that ran is seen. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND } from '../../../../src/apps/typed/format/calls.ts';
-import { MACHINE_RUNTIME, RUNTIME_VERSION } from '../../../../src/apps/typed/runtime/bundle.ts';
+import { RUNTIME_VERSION } from '../../../../src/apps/typed/format/runtimes.ts';
+import { MACHINE_RUNTIME } from '../../../../src/apps/typed/runtime/bundle.ts';
 import { encodeValue } from '../../../../src/apps/typed/values/index.ts';
 import { defineMachine, type IdempotencyOptions } from '../../../../src/machine.ts';
 import { Running, type Seen, seen } from '../runtime/running.ts';

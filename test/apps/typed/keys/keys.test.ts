@@ -280,31 +280,12 @@ test('a deploy that shortens the window and lowers the limits keeps the keys tha
   assert.equal(after.flood(5, { scope: 'other' }), 5);
 });
 
-test('keys keep their promise through a deploy from runtime 4 to runtime 5, and take no room from new keys', async () => {
-  const long = { input: { text: 'x'.repeat(500), more: 1 } };
-  const first = await Counter.ofRuntime(4, { maxKeys: 2 });
-  first.keyed('short');
-  first.keyed('long', long);
-  assert.equal(first.keyed('refused')[0], 'overloaded');
-  assert.equal(first.bound('idempotency-keys').used, 2);
-  const second = new Counter({ maxKeys: 2 }, first);
-  assert.deepEqual(second.keyed('newer'), ['returned', 3]);
-  assert.deepEqual(second.keyed('short', { scope: 'acme' }), ['returned', 4]);
-  const restarted = new Counter({ maxKeys: 2 }, second);
-  restarted.nowMillis += DAY;
-  const counts = [restarted.keyed('short')[1], restarted.keyed('long', long)[1], restarted.keyed('newer')[1]];
-  assert.deepEqual(counts, [1, 2, 3]);
-  for (const key of ['short', 'long']) assert.equal(restarted.keyed(key, { input: 1 })[0], 'keyReused');
-  restarted.nowMillis++;
-  assert.deepEqual(restarted.keyed('short'), ['returned', 5]);
-});
-
-test('a bundle of runtime 4 that takes over from runtime 5 keeps its keys, and has scopes too', async () => {
+test('a bundle of an older runtime that takes over keeps the keys of the newer runtime', async () => {
   const first = new Counter();
   first.keyed('key', { scope: 'a' });
-  const back = await Counter.ofRuntime(4, {}, first);
+  const back = await Counter.ofRuntime(5, {}, first);
   back.keyed('key', { scope: 'b' });
-  const restarted = await Counter.ofRuntime(4, {}, back);
+  const restarted = await Counter.ofRuntime(5, {}, back);
   assert.equal(restarted.machine.digest!(), back.machine.digest!());
   const counts = ['a', 'b', 'c'].map((scope) => restarted.keyed('key', { scope })[1]);
   assert.deepEqual(counts, [1, 2, 3]);

@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { describeMachine } from '../../../../src/apps/typed/client/outcomes.ts';
+import { RUNTIME_VERSION } from '../../../../src/apps/typed/format/runtimes.ts';
 import { markOf } from '../../../../src/apps/typed/format/seal.ts';
-import { MACHINE_RUNTIME, RUNTIME_VERSION } from '../../../../src/apps/typed/runtime/bundle.ts';
+import { MACHINE_RUNTIME } from '../../../../src/apps/typed/runtime/bundle.ts';
 import { pause } from '../../../../src/base/clock.ts';
 import { planRollback, rollBack } from '../../../../src/index.ts';
 import { type MachineType, machineClient } from '../../../../src/machine.ts';
@@ -82,7 +83,7 @@ test('a rollback to code that only the scribes still have', async (context) => {
 test('a migration that came with a newer runtime is rolled back, and the old bundle goes on with that runtime', async (context) => {
   const cluster = await startCluster(context);
   const module = pathToFileURL(join(writeTree({ 'till.mjs': sourceOf(1) }), 'till.mjs'));
-  const oldRelease = context.mock.method(MACHINE_RUNTIME, 'seal', (text: string) => text + markOf(4));
+  const oldRelease = context.mock.method(MACHINE_RUNTIME, 'seal', (text: string) => text + markOf(5));
   let worker = await cluster.start(0, module);
   oldRelease.mock.restore();
   const oldCode = worker.status().startedCode;
@@ -92,7 +93,7 @@ test('a migration that came with a newer runtime is rolled back, and the old bun
     return { version, runtime, cents: await machineClient<MachineType>(worker).queries.cents!(undefined, LONG) };
   };
   await pay({ idempotencyKey: 'old' });
-  assert.deepEqual(await seen(), { version: 1, runtime: 4, cents: 500 });
+  assert.deepEqual(await seen(), { version: 1, runtime: 5, cents: 500 });
 
   writeFileSync(module, sourceOf(2));
   worker = await cluster.start(0, module);

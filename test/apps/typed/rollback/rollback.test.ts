@@ -2,6 +2,7 @@
  * Tests rollbacks to the state from before a migration, without a cluster. A test rolls back by restoring an older
  * version of `till` from the snapshot of a newer version.
  */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ import { rollbackStatus } from '../../../../src/apps/typed/rollback/service.ts';
 import { decodeValue, encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
 import type { RollbackBounds } from '../../../../src/machine.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
+import { snapshotOf } from '../../../../src/node/machine/freezing/pieces.ts';
 import { ROOT } from '../../../harness/root.ts';
 import { Running, seen } from '../runtime/running.ts';
 import { till } from './till.ts';
@@ -151,7 +153,7 @@ test('an old state is kept for keepMillis, and longer during the hold of a resto
   assert.throws(() => new Running(till(1), second), /no state is kept/);
 });
 
-test('kept states encode to the bytes of the golden files', () => {
+test('kept states encode to the bytes of the golden file', () => {
   const second = migrated({ maxCalls: 2 });
   pass(second, 0);
   second.call('later', 50);
@@ -159,18 +161,15 @@ test('kept states encode to the bytes of the golden files', () => {
   second.call('pay', 1);
   const back = new Running(till(2), new Running(till(3), second));
   const pieces = Array.from(back.machine.snapshot!(), (piece) => Buffer.from(piece)).slice(3);
-  const golden = (runtime: number): string[] =>
-    JSON.parse(readFileSync(join(ROOT, `test/golden/machines/kept-states-v${runtime}.json`), 'utf8'));
-  const rewritten = (from: readonly Buffer[], writtenBy: number, runtime: number): string[] => {
-    const kept = new KeptStates(till(2).definition.rollback, runtime);
-    const left = [...from];
-    kept.restore(() => left.shift()!, writtenBy);
-    return Array.from(kept.snapshot(), (piece) => Buffer.from(piece).toString('base64'));
-  };
-  assert.deepEqual(rewritten(pieces, 5, 5), golden(5));
-  assert.deepEqual(rewritten(pieces, 5, 4), golden(4));
-  const old = golden(4).map((piece) => Buffer.from(piece, 'base64'));
-  assert.deepEqual(rewritten(old, 4, 5), golden(5));
+  const kept = new KeptStates(till(2).definition.rollback);
+  kept.restore(() => pieces.shift()!);
+  assert.deepEqual(
+    Array.from(
+      snapshotOf(() => kept.freeze()),
+      (piece) => Buffer.from(piece).toString('base64'),
+    ),
+    JSON.parse(readFileSync(join(ROOT, 'test/golden/machines/kept-states-v5.json'), 'utf8')),
+  );
 });
 
 test('a rollback can cross several migrations, at once or in steps', () => {

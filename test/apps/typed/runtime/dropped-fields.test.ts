@@ -5,7 +5,6 @@ import * as v from 'valibot';
 import { z } from 'zod';
 import { TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
 import type { Handler } from '../../../../src/apps/typed/format/definition.ts';
-import { MACHINE_RUNTIME, RUNTIME_VERSION } from '../../../../src/apps/typed/runtime/bundle.ts';
 import { encodeValue } from '../../../../src/apps/typed/values/index.ts';
 import type { InputIssue } from '../../../../src/base/errors.ts';
 import { defineMachine } from '../../../../src/machine.ts';
@@ -160,11 +159,4 @@ test("the schema's second run does not change the random numbers of the handler"
     drawn(({ user }) => ({ name: user })),
     drawn((input) => input),
   );
-});
-
-test('a bundle of runtime 4 still drops the field, so that its log replays as before', async (context) => {
-  const load = (runtime: number) => MACHINE_RUNTIME.load(`\n// typed runtime ${runtime}\n`, () => Promise.resolve({}));
-  context.after(() => load(RUNTIME_VERSION));
-  await load(4);
-  assert.deepEqual(new Running(machineWith(User)).call('run', more), ['returned', 1]);
 });

@@ -1,4 +1,5 @@
 /** Tests snapshots that are taken from a frozen typed state machine, for all parts of its state. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
@@ -13,6 +14,7 @@ import { defineMachine } from '../../../../src/machine.ts';
 import type { BuiltInStateMachine } from '../../../../src/node/machine/built-in-contract.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
 import { Partitions } from '../../../../src/node/machine/freezing/partitions.ts';
+import { snapshotOf } from '../../../../src/node/machine/freezing/pieces.ts';
 import { Random } from '../../../../src/tools/stress/random.ts';
 import { type Action, assertFreezes, FrozenSnapshots, WRONG_SNAPSHOT } from '../../../harness/frozen-snapshots.ts';
 import { Counter, MINUTE } from '../keys/counter.ts';
@@ -98,26 +100,6 @@ function expireAfter(running: Running, millis: number): void {
   running.apply(Uint8Array.of(TYPED_COMMAND.expire));
 }
 
-test('a machine that runs with runtime 4 does not freeze', async () => {
-  assert.equal(freeze(await Counter.ofRuntime(4)), null);
-});
-
-test('the keys that were inherited from runtime 4 stay in a frozen state while they expire', async () => {
-  const options = { keepMillis: 5 * MINUTE };
-  const old = await Counter.ofRuntime(4, options);
-  const first = old.keyed('first');
-  old.flood(3000);
-  const running = new Counter(options, old);
-  const restored = new Counter(options);
-  const pieces = new FrozenSnapshots().take(freeze(running), () => {
-    running.nowMillis += 10 * MINUTE;
-    running.flood(20);
-  });
-  restored.machine.restore!(pieces);
-  assert.deepEqual(restored.keyed('first'), first);
-  assert.notDeepEqual(running.keyed('first'), first);
-});
-
 test('when old keys go and new keys come, the next snapshot encodes only the ends of the table', () => {
   const running = new Counter({ windowMillis: 1000, maxKeys: 30_000 });
   const snapshots = new FrozenSnapshots();
@@ -169,13 +151,9 @@ test('a kept state with other bytes than its checksum covers fails the snapshot'
 
 test('a kept state keeps the name of a field that has a lone surrogate', () => {
   const fields = ['plain', 'é', 'half \ud83d'];
-  const restoredFields = (runtime: number) => {
-    const [kept, restored] = [0, 1].map(() => new KeptStates({ keepMillis: MINUTE, maxCalls: 10 }, runtime));
-    kept!.keep({ version: 1, fields, store: new Store({}) }, null);
-    const pieces = [...kept!.snapshot()];
-    restored!.restore(() => pieces.shift()!, runtime);
-    return restored!.take(1)?.fields;
-  };
-  assert.deepEqual(restoredFields(5), fields);
-  assert.deepEqual(restoredFields(4), ['plain', 'é', 'half \ufffd'], 'runtime 4 must write the format that it had');
+  const [kept, restored] = [0, 1].map(() => new KeptStates({ keepMillis: MINUTE, maxCalls: 10 }));
+  kept!.keep({ version: 1, fields, store: new Store({}) }, null);
+  const pieces = [...snapshotOf(() => kept!.freeze())];
+  restored!.restore(() => pieces.shift()!);
+  assert.deepEqual(restored!.take(1)?.fields, fields);
 });

@@ -130,11 +130,6 @@ test('the command line', async (context) => {
     assert.match(stdout, /^the code \w{6} has the settings \{"priceCents":7\}$/m);
   });
 
-  await context.test('`status` does not offer to go back to a version that knows no settings', () => {
-    assert.match(stdout, /^the state machine has settings, so workers of protocol 19 cannot run it$/m);
-    assert.doesNotMatch(stdout, /a downgrade to protocol .* is possible/);
-  });
-
   await context.test('a restart with the settings from before does not undo the code upgrade', async () => {
     worker = await cluster.start(0, SHOP, { priceCents: 5 });
     assert.equal(await buy(worker), 19);

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type CommandContext, defineMachine } from 'scriptorium/machine';
 import type { LogLine } from '../../../../src/apps/typed/format/telemetry.ts';
-import { MACHINE_RUNTIME, RUNTIME_VERSION } from '../../../../src/apps/typed/runtime/bundle.ts';
 import type { TypedMachine } from '../../../../src/apps/typed/runtime/machine.ts';
 import { testMachine } from '../../../../src/testing.ts';
 import desk from './desk.ts';
@@ -212,13 +211,3 @@ test('a rollback replays a command that logs, and writes no line', () => {
 });
 
 // This test is the last, because loading a bundle freezes the built-in objects.
-test('a bundle of runtime version 4 has no `context.log`, so that its log replays as before', async () => {
-  const keysIn = (version: number) =>
-    MACHINE_RUNTIME.load(`\n// typed runtime ${version}\n`, async () => {}).then(() => {
-      const keys: string[] = [];
-      new Reporting(machineOf((_, context) => void keys.push(...Object.keys(context)))).call(callOf('run'));
-      return keys;
-    });
-  assert.equal((await keysIn(4)).includes('log'), false);
-  assert.equal((await keysIn(RUNTIME_VERSION)).includes('log'), true);
-});

@@ -5,8 +5,7 @@ import { afterEach, test } from 'node:test';
 import { context, trace } from '@opentelemetry/api';
 import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
 import { machineClient } from '../../../../src/apps/typed/client/machine-client.ts';
-import { decodeCalls, TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
-import { ScriptoriumError } from '../../../../src/base/errors.ts';
+import { decodeCalls } from '../../../../src/apps/typed/format/calls.ts';
 import type { LogService } from '../../../../src/node/client/log-service.ts';
 import desk from './desk.ts';
 import { Reporting } from './reporting.ts';
@@ -29,26 +28,22 @@ function secondCopyOfApi(): typeof import('@opentelemetry/api') {
   return require('@opentelemetry/api');
 }
 
-/** A client of a worker that knows no `timed` query, as one of an earlier release. */
-function clientOfOldWorker() {
+/** A client that notes the trace context of each of its commands. */
+function notingClient() {
   const copy = new Reporting(desk);
-  const seen = { annotations: [] as unknown[], timedQueries: 0 };
+  const seen = { annotations: [] as unknown[] };
   const service = {
     async propose(command: Uint8Array) {
       seen.annotations.push(...decodeCalls(command).map(({ annotations }) => annotations?.trace));
       return { result: copy.apply(command), index: copy.index };
     },
-    async read(query: Uint8Array) {
-      if (query[0] !== TYPED_QUERY.timed) return copy.machine.read(query);
-      seen.timedQueries++;
-      throw new ScriptoriumError('COMMAND_FAILED', 'no such query');
-    },
+    read: async (query: Uint8Array) => copy.machine.read(query),
   } as LogService;
   return { seen, ...machineClient<typeof desk>(service) };
 }
 
 test('a call carries a context only while tracing is on, from the very next call', async () => {
-  const { commands, seen } = clientOfOldWorker();
+  const { commands, seen } = notingClient();
   const spans: ReadableSpan[] = [];
   await commands.tick();
   register((span) => spans.push(span));
@@ -67,7 +62,7 @@ test('a provider that an older copy of the API has registered gets spans', async
   registration.version = '1.0.0';
   try {
     secondCopyOfApi().trace.getTracer('a newer copy').startSpan('ignored by the version check').end();
-    await clientOfOldWorker().commands.tick();
+    await notingClient().commands.tick();
   } finally {
     registration.version = version;
   }
@@ -76,13 +71,7 @@ test('a provider that an older copy of the API has registered gets spans', async
 
 test('a span processor that throws changes no outcome', async () => {
   register(() => assert.fail('the processor is broken'));
-  const { commands } = clientOfOldWorker();
+  const { commands } = notingClient();
   assert.equal(await commands.tick(), 1);
   await assert.rejects(commands.refuse(), { code: 'NO' });
-});
-
-test('a traced query is answered by a worker that cannot time it, and that worker is not asked again at once', async () => {
-  register(() => {});
-  const { queries, seen } = clientOfOldWorker();
-  assert.deepEqual([await queries.count(), await queries.count(), seen.timedQueries], [0, 0, 1]);
 });

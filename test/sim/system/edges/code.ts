@@ -92,7 +92,7 @@ export type Shipped = (globals: Globals) => Copy;
 
 /** Lets a process pose as a later release of this package. */
 const LATER_RUNTIME: Patch = {
-  file: 'apps/typed/runtime/bundle.js',
+  file: 'apps/typed/format/runtimes.js',
   find: 'const RUNTIME_VERSION = ',
   replace: 'const RUNTIME_VERSION = runtimesAhead + ',
 };

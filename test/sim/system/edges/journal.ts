@@ -1,7 +1,7 @@
 /**
  * A stand-in for the native journal, on a simulated disk. A crash keeps the durable records and a prefix of the others.
  */
-import { crc32c, type NativeJournal } from '../../../../src/base/addon/addon.ts';
+import { crc32c, type NativeJournal, type NativeView } from '../../../../src/base/addon/addon.ts';
 import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/base/addon/values.ts';
 import type { FastPathGrant, FastPathProgress } from '../../../../src/core/effects.ts';
 import { isDeletedSublog } from '../../../../src/storage/journal.ts';
@@ -45,6 +45,27 @@ export const journalsOf = (owner: Process): object => ({
       disk.durable.of(batch.sublog).append({ ...batch, isDurable: true });
     if (hardState !== undefined) disk.durable.of(hardState.sublog).hardState = { term: hardState.term, votedFor: null };
     owner.world.disks.set(directory, disk);
+  },
+  NativeView: class implements NativeView {
+    #logs = new Logs();
+
+    async open(directory: string): ReturnType<NativeView['open']> {
+      const disk = owner.world.disks.get(directory);
+      if (disk === undefined) throw nativeError('NOT_FORMATTED', `${directory} is blank`);
+      this.#logs = disk.durable;
+      return {
+        identity: disk.identity,
+        sublogs: Array.from(disk.durable, ([sublog, { state }]) => ({ ...state, sublog })),
+      };
+    }
+
+    async read(sublog: number, index: number): Promise<Uint8Array> {
+      const batch = this.#logs.get(sublog)?.batches.find(({ to }) => to >= index);
+      if (batch?.damage !== 'none') throw nativeError('CORRUPT', `index ${index} of sublog ${sublog} cannot be read`);
+      return batch.bytes;
+    }
+
+    close(): void {}
   },
   NativeJournal: class extends Journal {
     constructor(

@@ -1,5 +1,5 @@
 /**
- * The snapshot of the named logs, from version 6 on. It is a head, then rows, and then an empty piece. Each row begins
+ * The snapshot of the named logs. It is a head, then rows, and then an empty piece. Each row begins
  * with its kind, and a piece holds whole rows. The rows come in this order:
  * 1. The base of ids, if it is set. Then each data blob.
  * 2. Each log, followed by its cursors, their sources, its trimming, its extents and the runs of records in its tail.

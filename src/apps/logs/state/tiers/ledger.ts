@@ -202,10 +202,6 @@ export class Ledger {
     return { index: this.index, lastDataBlob: this.#lastDataBlob, outOfLineDataBlob: this.#outOfLineDataBlob, writing };
   }
 
-  get rows(): RowOf<'dataBlob'>[] {
-    return Array.from(this.#dataBlobs.values(), rowOf);
-  }
-
   freeze(): FrozenState {
     return this.#partitions.freeze(this.#checksum.value);
   }
