@@ -5,6 +5,7 @@
  */
 
 import { hostname } from 'node:os';
+import { FIRST_FREE_KIND } from './apps/logs/format/kinds.ts';
 import type { Receiving } from './apps/typed/deliveries/options.ts';
 import { docsOfError } from './base/errors.ts';
 import { silentLogger } from './base/log.ts';
@@ -12,11 +13,10 @@ import { ANYTHING, BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck
 import { lazily } from './base/shortage.ts';
 import { MAX_ID_LENGTH, MAX_SCRIBES } from './core/limits.ts';
 import { addressOf } from './net/address.ts';
-import type { BuiltInServiceFactory, LazyService } from './node/worker/built-in-service.ts';
+import type { BuiltInServiceFactory, Demand, LazyService } from './node/worker/built-in-service.ts';
 import type { WorkerNode, WorkerOverrides } from './node/worker/node.ts';
 import { type BareWorkerOptions, WORKER_RULES, type WorkerSettings } from './node/worker/options.ts';
 import type { ArchiveOptions } from './ops/archive/service/open.ts';
-import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.ts';
 import { MAX_RETENTION_DAYS } from './wire/configuration.ts';
 import { ANY_CLUSTER } from './wire/handshake.ts';
 
@@ -33,16 +33,19 @@ const MODULES = {
 
 const importDeliveries = lazily(() => import('./apps/typed/deliveries/service.ts'));
 
-/** @internal Imports all modules that a worker may ever need, so that no later shortage can make an import fail. */
+/** @internal Imports the modules that every typed machine needs, so that no later shortage can hold up the start. */
 export async function importWorker(): Promise<void> {
-  for (const load of Object.values(MODULES)) await load();
+  for (const name of ['typedServices', 'commands', 'telemetry', 'placement', 'worker'] as const) await MODULES[name]();
 }
+
+/** A typed machine contains named logs, but many never use them. */
+const DEMAND_FOR_LOGS: Demand = { takes: (query) => query[0]! < FIRST_FREE_KIND, storesDataBlobs: true };
 
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   queries: { load: async () => (await MODULES.typedServices()).queriesService },
-  rollback: { load: async () => (await MODULES.rollback()).rollbackService },
-  expiry: { load: async () => (await MODULES.typedServices()).expiryService },
-  timers: { load: async () => (await MODULES.typedServices()).timersService },
+  rollback: { load: async () => (await MODULES.rollback()).rollbackService, onDemand: {} },
+  expiry: { load: async () => (await MODULES.typedServices()).expiryService, onDemand: {} },
+  timers: { load: async () => (await MODULES.typedServices()).timersService, onDemand: {} },
   commands: { load: async () => (await MODULES.commands()).commandsService },
   telemetry: { load: async () => (await MODULES.telemetry()).telemetryService },
 };
@@ -106,10 +109,14 @@ async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServ
  */
 export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
   (options.machine === null ? checkIdleOptions : checkOptions)(options);
-  const logs = { load: async () => (await MODULES.logs()).logsServiceWith(options.flushing) };
+  const { memoryBytes, version } = Object(options.machine) as Partial<Record<'memoryBytes' | 'version', number>>;
+  const logs: LazyService = {
+    load: async () => (await MODULES.logs()).logsServiceWith(options.flushing),
+    // Only a built-in state machine, such as the named logs themselves, has a version.
+    ...(version === undefined && { onDemand: DEMAND_FOR_LOGS }),
+  };
   const { receiving } = options;
   const deliveries = receiving && { deliveries: (await importDeliveries()).deliveriesServiceWith(receiving) };
-  const { memoryBytes } = Object(options.machine) as { readonly memoryBytes?: number };
   const place = {
     ...(receiving && { position: receiving.position, shards: receiving.shards }),
     ...(memoryBytes !== undefined && { memoryBytes }),
@@ -280,6 +287,7 @@ export async function startWorker(cluster: string | ClusterPeers, options: Start
     .slice(0, MAX_HOST_CHARACTERS);
   const defaultId = `${hostName}-${options.port}`;
   if (typeof cluster !== 'string') return await startAmong(cluster, options, defaultId);
+  const { contactsOf, readClusterFile } = await import('./ops/operator/files/cluster-file.ts');
   const file = await readClusterFile(cluster);
   const { workerId = defaultId, host = '127.0.0.1' } = options;
   return await launchForProgram({ ...options, workerId, host, clusterId: file.clusterId, scribes: contactsOf(file) });

@@ -18,12 +18,13 @@ function loadedWith(entry: string): string[] {
 }
 
 const TYPED_RUNTIME = ['apps/typed/runtime/machine.js', 'apps/typed/runtime/determinism.js'];
+const ON_DEMAND = ['ops/archive/archive.js', 'apps/logs/server/server.js', 'apps/typed/format/probes.js'];
 
 for (const [entry, needed, unneeded] of [
   ['index.js', 'node/client/client.js', ['storage/journal.js', 'node/machine/bundle.js', 'node/worker/node.js']],
   ['machine.js', 'apps/typed/runtime/define-machine.js', TYPED_RUNTIME],
   ['embed/thread-entry.js', 'node/machine/thread-pool.js', ['embed/servers.js', 'node/machine/host.js']],
-  ['embed/worker-modules.js', 'node/worker/incarnation.js', TYPED_RUNTIME],
+  ['embed/worker-modules.js', 'node/worker/incarnation.js', [...TYPED_RUNTIME, ...ON_DEMAND]],
   ['cli/commands/run/node.js', 'cli/commands/run/scribe.js', ['ops/admin/pages.js', 'ops/admin/nodes.js']],
 ] as const)
   test(`${entry} loads none of ${unneeded.join(', ')}`, () => {

@@ -111,7 +111,7 @@ for (const manager of rotation.shareOf(MANAGERS, ({ name }) => name))
       scriptorium('demo', '--seconds', '2', '--queue-depth', '1');
       scriptorium('certificate', 'init', '--dir', 'with-tls');
       const loaded = packagesIn(readFileSync(loadedFiles, 'utf8'));
-      for (const name of ['@peculiar/x509', 'commander', 'hdr-histogram-js', 'node-gyp-build', 'pino'])
+      for (const name of ['@peculiar/asn1-x509', 'commander', 'hdr-histogram-js', 'node-gyp-build', 'pino'])
         assert.ok(loaded.has(name), `${name} was not loaded from node_modules`);
 
       const listed = packagesIn(run(manager.program, manager.list));

@@ -75,6 +75,12 @@ export interface MachineRuntime {
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code cannot work with the state. A deploy runs it on a copy of the newest state. */
   readonly dryRunQuery: Uint8Array;
+  /** Loads the code that only the dry run of a deploy needs. */
+  loadProber(): Promise<Prober>;
+}
+
+/** The part of a runtime with which the dry run of a deploy tries the handlers of the new code. */
+export interface Prober {
   /**
    * Returns probes for the dry run of a deploy. A probe is a query that runs one handler without changing the state.
    * Only probes that succeed with the old code are returned.

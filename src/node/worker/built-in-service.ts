@@ -308,4 +308,17 @@ export interface ColdTier {
 export interface LazyService {
   load(): Promise<BuiltInServiceFactory>;
   isWanted?(configuration: Configuration): boolean;
+  /**
+   * If this is set, the service is *dormant* although the state machine requires it: it is not loaded, and no call passes
+   * through it. It starts when the state machine first has a report for it that is not undefined, or as `Demand` says.
+   */
+  readonly onDemand?: Demand;
+}
+
+/** What else starts a dormant service. */
+export interface Demand {
+  /** Whether the service may answer this query. The query then waits for the service's start. */
+  takes?(query: Uint8Array): boolean;
+  /** Whether the service has the hooks for data blobs. An out-of-line value and the archive then start it. */
+  readonly storesDataBlobs?: boolean;
 }

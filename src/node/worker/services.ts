@@ -60,6 +60,8 @@ export class Services {
   readonly #scheduler: SnapshotScheduler;
   readonly #supervision: Supervision;
   readonly #alarmChecks: PeriodicTask;
+  #all: readonly SupervisedService[] = [];
+  /** The services that are not dormant. Only these lie on the path of a call. */
   #running: readonly SupervisedService[] = [];
 
   constructor(worker: RunningWorker, snapshots: Snapshots, scheduler: SnapshotScheduler) {
@@ -75,6 +77,7 @@ export class Services {
       alarms: options.alarms,
       contextOf: (signal, name) => this.#contextOf(signal, name),
       requestReport: () => worker.host.requestReport(),
+      needed: () => this.#listRunning(),
     };
     const failure = 'the worker cannot check its services';
     this.#alarmChecks = periodicJob(worker.alarms, failure, CHECK_ALARMS_MILLIS, async () => this.#checkAlarms());
@@ -111,22 +114,27 @@ export class Services {
   changed(): void {
     const { options, driver, host, signal } = this.#worker;
     if (signal.aborted) return;
-    const before = this.#running;
+    const before = this.#all;
     const { configuration } = driver.core.configuration;
-    this.#running = Object.entries(options.serviceTable).flatMap(([name, source]) => {
+    this.#all = Object.entries(options.serviceTable).flatMap(([name, source]) => {
       const isRequired = host.requiredServices.includes(name);
       if (!(isRequired || typeof source === 'function' || source.isWanted?.(configuration) === true)) return [];
       const service = before.find((old) => old.name === name) ?? new SupervisedService(name, source, this.#supervision);
       service.isRequired = isRequired;
       return service;
     });
-    for (const service of before) if (!this.#running.includes(service)) void service.stop();
-    for (const service of this.#running)
+    for (const service of before) if (!this.#all.includes(service)) void service.stop();
+    for (const service of this.#all)
       if (before.includes(service)) service.changed();
       else service.start();
-    if (driver.core.role === 'leader' && this.#running.some((service) => service.mayHave('outOfLineValues')))
-      this.#outOfLineSpace.prepare();
+    this.#listRunning();
     this.#admission.resume();
+  }
+
+  #listRunning(): void {
+    this.#running = this.#all.filter(({ isDormant }) => !isDormant);
+    const leads = this.#worker.driver.core.role === 'leader';
+    if (leads && this.#running.some((service) => service.mayHave('outOfLineValues'))) this.#outOfLineSpace.prepare();
   }
 
   /**
@@ -134,7 +142,7 @@ export class Services {
    * state machine has failed to report, `reports` is the error message instead.
    */
   applied(reports: Reports): void {
-    for (const service of this.#running)
+    for (const service of this.#all)
       if (typeof reports !== 'string') service.applied(reports?.[service.name]);
       else if (service.isRequired) service.missedReport(reports);
       else service.applied(undefined);
@@ -163,6 +171,11 @@ export class Services {
 
   /** Offers the query to each service. Returns the answer of the first that takes it; null if none does. */
   read(query: Uint8Array, timeoutMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array> | null {
+    const starting = this.#all.find((service) => service.mustStartFor(query));
+    if (starting !== undefined) {
+      const kept = Buffer.from(query);
+      return starting.need().then(() => this.read(kept, timeoutMillis, signal) ?? this.#readState(kept, timeoutMillis));
+    }
     if (this.#running.length === 0) return null;
     const caller: Caller = { timeoutMillis, signal };
     for (const service of this.#running) {
@@ -209,7 +222,7 @@ export class Services {
 
   async stop(): Promise<void> {
     this.#alarmChecks.stop();
-    const stopping = this.#running.map((service) => service.stop());
+    const stopping = this.#all.map((service) => service.stop());
     this.#outOfLineSpace.stop();
     this.#admission.resume(); // pass held proposals to the driver, which stops next and then fails them
     await Promise.all(stopping);
@@ -224,6 +237,7 @@ export class Services {
     const { driver } = this.#worker;
     if (driver.core.role !== 'leader') return driver.notLeader();
     const owner = this.#dataBlobOwners.find((service) => service.mayHave('outOfLineValues'));
+    void owner?.need();
     if (owner?.hooks === null) return owner.unavailable;
     const policy = owner?.hooks.outOfLineValues;
     // A new leader may not yet have applied the code upgrade that starts the service for out-of-line values.
@@ -299,12 +313,13 @@ export class Services {
     const [owner] = this.#dataBlobOwners;
     if (owner === undefined) return null;
     this.#checkOwnsDataBlobs(owner.name);
+    await owner.need();
     if (owner.hooks === null) throw owner.unavailable;
     return (await owner.liveDataBlobs(index)) ?? null;
   }
 
   get #dataBlobOwners(): readonly SupervisedService[] {
-    return this.#running.filter((service) => service.mayHave('liveDataBlobs'));
+    return this.#all.filter((service) => service.mayHave('liveDataBlobs'));
   }
 
   /**
@@ -386,15 +401,19 @@ export class Services {
     });
   }
 
+  /** A linearizable read from the state machine, which no service sees. */
+  #readState(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      checkQuery(query);
+      checkArgument('timeoutMillis', timeoutMillis, FINITE);
+      this.#worker.driver.read(query, timeoutMillis, { resolve, reject });
+    });
+  }
+
   #contextOf(signal: AbortSignal, name: string): Omit<BuiltInContext, 'wakeAt'> {
     const { options, driver, host, incarnation, peers, learners, changeMembers } = this.#worker;
     const configuration = () => driver.core.configuration.configuration;
-    const read: BuiltInContext['read'] = (query, timeoutMillis) =>
-      new Promise((resolve, reject) => {
-        checkQuery(query);
-        checkArgument('timeoutMillis', timeoutMillis, FINITE);
-        driver.read(query, timeoutMillis, { resolve, reject });
-      });
+    const read: BuiltInContext['read'] = (query, timeoutMillis) => this.#readState(query, timeoutMillis);
     const scribes = this.#worker.peers.watchStatus([]);
     return {
       clusterId: options.clusterId,

@@ -23,7 +23,7 @@ import { BOUNDS, METRICS, OWN_STATUS } from '../../net/status/service-checks.ts'
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
 import type { DataBlobCatalog } from '../../wire/data-blob.ts';
-import type { BuiltInContext, BuiltInService, BuiltInServiceFactory, LazyService } from './built-in-service.ts';
+import type { BuiltInContext, BuiltInService, BuiltInServiceFactory, Demand, LazyService } from './built-in-service.ts';
 import type { Caller } from './service.ts';
 
 const RESTART_MILLIS = 1000;
@@ -58,6 +58,8 @@ export interface Supervision {
    * afterwards, `applied` or `missedReport` is called.
    */
   requestReport(): void;
+  /** Called when a dormant service is needed from now on. */
+  needed(): void;
 }
 
 interface Instance {
@@ -74,9 +76,11 @@ interface OpenRead {
 
 const loaded = new WeakMap<LazyService, BuiltInServiceFactory>();
 
-/** Loads a lazy service's code in advance. Otherwise queries would be refused while the code loads. */
+const load = async (service: LazyService): Promise<void> => void loaded.set(service, await service.load());
+
+/** Loads a service's code in advance, unless it starts on demand. Otherwise queries would be refused while it loads. */
 export async function preload(service: BuiltInServiceFactory | LazyService): Promise<void> {
-  if (typeof service !== 'function') loaded.set(service, await service.load());
+  if (typeof service !== 'function' && service.onDemand === undefined) await load(service);
 }
 
 export class SupervisedService {
@@ -84,6 +88,10 @@ export class SupervisedService {
   /** Whether the state machine lists this service among those that it requires. */
   isRequired = false;
   readonly #source: BuiltInServiceFactory | LazyService;
+  readonly #demand: Demand | undefined;
+  #isDormant: boolean;
+  /** The calls of `need` that wait for the first instance. */
+  readonly #untilStarted: (() => void)[] = [];
   readonly #parts: Supervision;
   readonly #reads = new Set<OpenRead>();
   readonly #readTimer: WakeTimer;
@@ -105,6 +113,8 @@ export class SupervisedService {
   constructor(name: string, source: BuiltInServiceFactory | LazyService, parts: Supervision) {
     this.name = name;
     this.#source = source;
+    this.#demand = typeof source === 'function' ? undefined : source.onDemand;
+    this.#isDormant = this.#demand !== undefined;
     this.#parts = parts;
     this.#readTimer = new WakeTimer(parts.clock, () => this.#endHangingReads());
   }
@@ -120,9 +130,39 @@ export class SupervisedService {
     return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
   }
 
-  /** Whether the service had this hook when it last ran. For a service that has never run, returns `isRequired`. */
+  /** True until something needs a service that starts on demand (`LazyService.onDemand`). */
+  get isDormant(): boolean {
+    return this.#isDormant;
+  }
+
+  /** Whether the service had this hook when it last ran. For a service that has never run, whether it may have it. */
   mayHave(hook: keyof BuiltInService): boolean {
-    return this.#lastHooks === null ? this.isRequired : this.#lastHooks[hook] !== undefined;
+    if (this.#lastHooks !== null) return this.#lastHooks[hook] !== undefined;
+    if (this.#demand === undefined) return this.isRequired;
+    return this.#demand.storesDataBlobs === true && (hook === 'liveDataBlobs' || hook === 'outOfLineValues');
+  }
+
+  /** Whether the query must wait for `need`. */
+  mustStartFor(query: Uint8Array): boolean {
+    return this.#isYetToStart && this.#demand?.takes?.(query) === true;
+  }
+
+  /** Starts the service if it is dormant. Resolves when it runs, has failed, or was stopped. */
+  need(): Promise<void> {
+    if (this.#isDormant) {
+      this.#isDormant = false;
+      this.start();
+      this.#parts.needed();
+    }
+    return this.#isYetToStart ? new Promise((resolve) => this.#untilStarted.push(resolve)) : Promise.resolve();
+  }
+
+  get #isYetToStart(): boolean {
+    return this.#demand !== undefined && this.#lastHooks === null && this.#fault === null && !this.#isStopped;
+  }
+
+  #endWaits(): void {
+    for (const resolve of this.#untilStarted.splice(0)) resolve();
   }
 
   start(): void {
@@ -134,11 +174,12 @@ export class SupervisedService {
       this.#parts.requestReport();
       return;
     }
+    if (this.#isDormant) return;
     const source = this.#source;
     const factory = typeof source === 'function' ? source : loaded.get(source);
     if (factory !== undefined) this.#make(factory);
     else
-      preload(source).then(
+      load(source as LazyService).then(
         () => this.start(),
         (error: unknown) => this.#restart('loading', error),
       );
@@ -146,7 +187,8 @@ export class SupervisedService {
 
   applied(report: unknown): void {
     this.#report = { value: report };
-    if (this.#awaitsReport) this.start();
+    if (this.#isDormant && report !== undefined) void this.need();
+    else if (this.#awaitsReport) this.start();
     else this.notify('applied', (hooks) => hooks.applied?.(report));
   }
 
@@ -192,10 +234,14 @@ export class SupervisedService {
    *
    * While a service with a `read` hook is down, every query is rejected, because only that hook can tell which queries
    * are for the service. Returning null could send one of them to the state machine, which might answer it wrongly.
+   * For a service that starts on demand, `Demand.takes` tells.
    */
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     const { hooks } = this;
-    if (hooks === null) return this.mayHave('read') ? Promise.reject(this.unavailable) : null;
+    if (hooks === null) {
+      const mayTake = this.#demand === undefined ? this.mayHave('read') : this.#demand.takes?.(query) === true;
+      return mayTake ? Promise.reject(this.unavailable) : null;
+    }
     try {
       const answer = hooks.read?.(query, caller) ?? null;
       return answer === null ? null : this.#watched(Promise.resolve(answer), caller);
@@ -252,6 +298,7 @@ export class SupervisedService {
 
   stop(): Promise<void> {
     this.#isStopped = true;
+    this.#endWaits();
     this.#cancelRestart?.();
     this.#readTimer.stop();
     this.#parts.alarms.clear(HELD_WRITES, this.name);
@@ -288,11 +335,13 @@ export class SupervisedService {
     });
     if (this.#report?.value !== undefined) this.applied(this.#report.value);
     this.changed();
+    this.#endWaits();
   }
 
   #restart(hook: string, error: unknown): void {
     if (this.#isStopped) return;
     this.#fault = this.#noteFault(hook, error);
+    this.#endWaits();
     void this.#end();
     this.#cancelRestart ??= this.#parts.clock.setTimer(RESTART_MILLIS, () => {
       this.#cancelRestart = null;

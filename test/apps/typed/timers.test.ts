@@ -177,6 +177,7 @@ function leader() {
     wakeClock: clock,
     alarms: new Alarms(silentLogger),
     requestReport() {},
+    needed() {},
     contextOf: () => worker as BuiltInContext,
   });
   job.start();

@@ -6,7 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import type { BuiltInContext, BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
+import type { BuiltInContext, BuiltInServiceFactory, LazyService } from '../../../src/node/worker/built-in-service.ts';
 import { Admission } from '../../../src/node/worker/proposals/admission.ts';
 import { Outcomes } from '../../../src/node/worker/proposals/proposals.ts';
 import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
@@ -18,18 +18,19 @@ const throws = (): never => assert.fail('broken');
 const rejects = async (): Promise<never> => throws();
 const hangs = (): Promise<never> => new Promise(() => {});
 
-function supervise(factory: (worker: BuiltInContext) => unknown) {
+function supervise(source: ((worker: BuiltInContext) => unknown) | LazyService) {
   const clock = new ManualClock();
   const alarms = new Alarms(silentLogger, clock);
   const world = { leads: true };
   const worker = { isLeader: () => world.leads, loggedMillis: () => clock.now(), resumeWrites() {} };
   const contextOf = (signal: AbortSignal) => ({ ...worker, signal }) as BuiltInContext;
-  const service: SupervisedService = new SupervisedService('own', factory as BuiltInServiceFactory, {
+  const service: SupervisedService = new SupervisedService('own', source as BuiltInServiceFactory, {
     clock,
     wakeClock: clock,
     alarms,
     contextOf,
     requestReport: () => service.applied(undefined),
+    needed() {},
   });
   service.isRequired = true;
   service.start();
@@ -274,4 +275,36 @@ test('commands wait behind an out-of-line value until the scribes say that it do
   admission.resume();
   proposeBoth();
   assert.deepEqual(events, ['failed', 'applied', 'failed', 'applied']);
+});
+
+const OTHER = Uint8Array.of(2);
+
+/** A service that starts on demand, and takes the query BYTE. Its code fails to load `failures` times. */
+function dormant(failures = 0) {
+  const seen = { loads: 0, reports: [] as unknown[] };
+  const hooks = { read: async () => BYTE, applied: (report: unknown) => void seen.reports.push(report) };
+  const load = async () => (++seen.loads > failures ? () => hooks : throws());
+  return { seen, ...supervise({ load, onDemand: { takes: (query) => query === BYTE } }) };
+}
+
+test('a dormant service is loaded at its first report, and holds up no other query meanwhile', async () => {
+  const { service, seen, pass } = dormant();
+  service.applied(undefined);
+  await pass(60_000);
+  assert.deepEqual([service.isDormant, seen.loads], [true, 0]);
+  service.applied('first');
+  assert.equal(service.read(OTHER, { timeoutMillis: 1000 }), null);
+  service.applied('second');
+  await pass(0);
+  assert.deepEqual([service.isDormant, seen], [false, { loads: 1, reports: ['second'] }]);
+});
+
+test('a query waits for the start of its dormant service, but not for a service that cannot be loaded', async () => {
+  const { service, pass, read, fault } = dormant(1);
+  assert.deepEqual([service.mustStartFor(BYTE), service.mustStartFor(OTHER)], [true, false]);
+  await service.need();
+  assert.match(fault(), /^loading: /);
+  await assert.rejects(read(), { code: 'NO_LEADER', retriable: true });
+  await pass(1000);
+  assert.deepEqual([await read(), service.mustStartFor(BYTE)], [BYTE, false]);
 });

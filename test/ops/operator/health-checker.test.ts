@@ -804,7 +804,6 @@ const PROBLEMS = new Map([
   ...each('HostStatus', (it) => ({ b: host(it) }), {
     certificate: { startsMillis: 0, endsMillis: NOW },
     descriptors: { open: 9, limit: 9 },
-    protocol: 17,
     version: '0.0.1',
   }),
   ...each('LinksStatus', (it) => ({ w1: { links: { ...linksTo(SOUND), ...it } } }), { peers: [] }),

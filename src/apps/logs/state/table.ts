@@ -232,6 +232,11 @@ export class LogTable {
     return this.#isHeld;
   }
 
+  /** True if the table has no log and no hold, and no operation was ever applied to it. */
+  get isUnused(): boolean {
+    return this.#logs.size === 0 && !this.#isHeld && this.ledger.index === 0;
+  }
+
   get count(): number {
     return this.#logs.size;
   }

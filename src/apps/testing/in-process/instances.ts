@@ -2,12 +2,14 @@
  * Creates the `TypedMachine` of a test, and replaces it as a restart or a deploy does. The functions of this file run
  * the user's code, so they must be called within `guarded`, except for `tryDeploy`, which does that itself.
  */
+
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { factoryArgumentOf } from '../../../base/machine-settings.ts';
 import { hashOfVersion, type RecentCalls } from '../../../node/machine/code.ts';
 import type { CodeChange } from '../../../node/machine/contract.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
 import type { CheckedDefinition, Handlers } from '../../typed/format/definition.ts';
+import { outcomesOf, probesFor } from '../../typed/format/probes.ts';
 import { MACHINE_RUNTIME } from '../../typed/runtime/bundle.ts';
 import { TypedMachine } from '../../typed/runtime/machine.ts';
 import { checkingBuiltIns } from './built-in-watch.ts';
@@ -70,14 +72,14 @@ export function restarted(machine: TypedMachine, code: Code): TypedMachine {
  */
 export async function tryDeploy(machine: TypedMachine, from: Code, to: Code, recent: RecentCalls) {
   const next = guarded(() => create(to));
-  const probes = await MACHINE_RUNTIME.probesFor(recent, async (query) => guarded(() => machine.read(query)));
+  const probes = await probesFor(recent, async (query) => guarded(() => machine.read(query)));
   const { name, version } = from.definition;
   return guarded(() => {
     try {
       restore(next, machine, { from: { file: name, hash: hashOfVersion(version) }, progressed() {} });
       next.read(MACHINE_RUNTIME.dryRunQuery);
       for (const probe of probes) {
-        const failure = MACHINE_RUNTIME.outcomesOf(probe, next.read(probe))[0]?.failure;
+        const failure = outcomesOf(probe, next.read(probe))[0]?.failure;
         if (failure != null)
           throw new Error(`a call that works with the running code fails with the new code: ${failure}`);
       }

@@ -35,12 +35,13 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
+import { FIRST_FREE_KIND } from '../../logs/format/kinds.ts';
 import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 import type { ShardKey } from './definition.ts';
 import type { Revisions } from './revisions.ts';
 
 /** Commands and queries whose kind is below this number are passed on to the machine's named logs. */
-export const FIRST_TYPED_KIND = 200;
+export const FIRST_TYPED_KIND = FIRST_FREE_KIND;
 export const TYPED_COMMAND = {
   calls: 200,
   fire: 201,

@@ -9,7 +9,7 @@
  * would return the stored outcome of the original call, and the handler would not run.
  */
 import { crc32 } from 'node:zlib';
-import type { MachineRuntime } from '../../../node/machine/code.ts';
+import type { Prober } from '../../../node/machine/code.ts';
 import { DELIVER } from '../deliveries/format.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import {
@@ -59,7 +59,7 @@ const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED
  * @param recent The latest commands and queries. If null, only the first query is returned.
  * @param read Runs a query with the old code.
  */
-export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
+export const probesFor: Prober['probesFor'] = async (recent, read) => {
   const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;
   const definitionSummary = await ask(Uint8Array.of(TYPED_QUERY.definitionSummary));
   const probes: Uint8Array[] = [
@@ -100,7 +100,7 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
  * Summarizes the `answer` to a probe or a command, so that the old and the new code can be compared. Each call in
  * `request` gives one item: the error message if its handler failed, and otherwise a checksum of its outcome.
  */
-export const outcomesOf: MachineRuntime['outcomesOf'] = (request, answer) => {
+export const outcomesOf: Prober['outcomesOf'] = (request, answer) => {
   const count = request[0] === TYPED_QUERY.probe ? 1 : callsIn(request, TYPED_COMMAND.calls).length;
   if (count === 0 || answer.length === 0) return [];
   return decodeOutcomes(answer, count).map(({ status, value }) =>

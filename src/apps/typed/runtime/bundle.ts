@@ -12,10 +12,10 @@
  */
 
 import { loadModule } from '../../../base/require-module.ts';
+import { lazily } from '../../../base/shortage.ts';
 import { checkNodeVersion } from '../../../base/supported-node.ts';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
-import { outcomesOf, probesFor } from '../format/probes.ts';
 import { checkRuntime, OLDEST_RUNTIME_VERSION, RUNTIME_VERSION } from '../format/runtimes.ts';
 import { markedVersion, markOf } from '../format/seal.ts';
 
@@ -56,6 +56,5 @@ export const MACHINE_RUNTIME: MachineRuntime = {
     return await whileLoading(text, evaluate);
   },
   dryRunQuery: Uint8Array.of(TYPED_QUERY.fit),
-  probesFor,
-  outcomesOf,
+  loadProber: lazily(() => import('../format/probes.ts')),
 };

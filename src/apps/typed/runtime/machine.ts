@@ -217,6 +217,7 @@ export class TypedMachine implements BuiltInStateMachine {
     return this.#parts.digest();
   }
 
+  /** A service whose part of the state has never been used gets undefined, and so stays dormant. */
   report(): Record<string, unknown> {
     const { kept, keys, logs, timers } = this.#parts;
     // Calls that emit no event are no news for the named logs, whose service then has nothing to do.
@@ -228,13 +229,13 @@ export class TypedMachine implements BuiltInStateMachine {
     return {
       commands: this.#counts.report,
       deliveries: logs.at(DELIVERIES_LOG).cursors.size > 0,
-      expiry: earlierOf(keys.nextMillis, kept.nextExpiryMillis(logs.isHeld)),
-      logs: logs.reportOf(changed),
+      expiry: earlierOf(keys.nextMillis, kept.nextExpiryMillis(logs.isHeld)) ?? undefined,
+      logs: logs.isUnused ? undefined : logs.reportOf(changed),
       placement: this.#placementReport(),
       queries: hasChanged,
-      rollback: kept.isEmpty ? null : kept.kept,
+      rollback: kept.isEmpty ? undefined : kept.kept,
       telemetry: this.#parts.recorder.takeReport(),
-      timers: timers.mustWait ? { ...stats, mustWait: true } : stats,
+      timers: timers.isUnused ? undefined : timers.mustWait ? { ...stats, mustWait: true } : stats,
     };
   }
 

@@ -129,6 +129,11 @@ export class TimerTable {
     return unresolved === 0 ? stats : { unresolved, ...stats };
   }
 
+  /** True if no timer was ever set. */
+  get isUnused(): boolean {
+    return this.#set === 0;
+  }
+
   get mustWait(): boolean {
     return !this.#mayFire();
   }

@@ -12,7 +12,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
 import type { CodeUpgrade, Index, MachineCode } from '../../../core/types.ts';
 import { type DryRunResult, MAX_DRY_RUN_ANSWER_BYTES } from '../../../wire/client-protocol.ts';
-import { type MachineRuntime, runtimeOf } from '../../machine/code.ts';
+import { type MachineRuntime, type Prober, runtimeOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
@@ -60,14 +60,14 @@ export async function tryCode(
   services: readonly string[],
   inspect?: (host: MachineHost, when: 'before' | 'after') => Promise<void>,
 ): Promise<void> {
-  const runtime = await commonRuntime(worker.host.asThread(), to);
+  const runtime = (await (await commonRuntime(worker.host.asThread(), to))?.loadProber()) ?? null;
   const recent = runtime === null ? null : await RecentCommands.read(worker);
   /**
    * Performs the dry run once, on a new copy. Resolves with false if a probe or one of `queries` has killed the copy.
    * @param queries Must get the same answers before and after the new code restores its own snapshot.
    * @param prober The runtime that supplies the probes, or null for no probes.
    */
-  const attempt = (queries: readonly Uint8Array[], prober: MachineRuntime | null): Promise<boolean> =>
+  const attempt = (queries: readonly Uint8Array[], prober: Prober | null): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
       const { host } = copy;
       const before = await countBlocks(copy.blocks(), Number.POSITIVE_INFINITY);

@@ -12,7 +12,7 @@ import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import { commandStart, ENTRY_HEADER_BYTES, entryLength } from '../../../wire/batch/entries.ts';
 import { decodeResults } from '../../../wire/results.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import { type DryRunOutcome, isSameCode, type MachineRuntime } from '../../machine/code.ts';
+import { type DryRunOutcome, isSameCode, type Prober } from '../../machine/code.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import type { Shadow } from '../snapshots/shadow.ts';
@@ -57,7 +57,7 @@ export class RecentCommands {
    * Looks for a recent call that succeeds with the running code, but throws with the new code, which is given as `to`.
    * Returns that call's error, or null if there is no such call.
    */
-  async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
+  async findFailure(snapshots: Snapshots, runtime: Prober, to: MachineCode): Promise<string | null> {
     // Only the batches after the last change of code were applied by the running code.
     const deploy = this.#batches.findLastIndex(
       ({ codeUpgrade }) => codeUpgrade !== undefined && !isSameCode(codeUpgrade.from, codeUpgrade.to),
@@ -107,7 +107,7 @@ export class RecentCommands {
     }
   }
 
-  async #apply({ host }: Shadow, runtime: MachineRuntime, batches: readonly Batch[]): Promise<DryRunOutcome[]> {
+  async #apply({ host }: Shadow, runtime: Prober, batches: readonly Batch[]): Promise<DryRunOutcome[]> {
     const outcomes: DryRunOutcome[][] = [];
     for (const batch of batches) {
       const [section] = await host.apply([machineBatch(batch, true, this.#skippedIn(batch))]);
