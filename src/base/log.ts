@@ -1,6 +1,6 @@
 /**
- * The interface for structured logging. The library logs nothing unless it is given a `Logger`. The command line
- * passes a pino logger. Never log secrets.
+ * The interface for structured logging. The command line and `startNode` log with pino by default. The other
+ * parts log nothing unless they are given a `Logger`. Never log secrets.
  */
 
 export interface Logger {

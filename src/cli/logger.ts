@@ -1,5 +1,5 @@
 /**
- * Creates the logger of a server. This is a separate file so that only servers load pino, which adds about a tenth to
+ * Creates the logger of a server. This is a separate file so that only commands that run a server load pino, which adds about a tenth to
  * the start-up time of a process.
  */
 import { pino } from 'pino';

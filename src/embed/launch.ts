@@ -6,7 +6,6 @@ import { type Logger, writeLine } from '../base/log.ts';
 import { checkArgument, LOGGER, OBJECT } from '../base/options.ts';
 import { checkServerRuntime } from '../base/runtime.ts';
 import { lazily, retry, throwIfShortage } from '../base/shortage.ts';
-import { stderrLogger } from './channel/output.ts';
 import { expectedOf, sourceOf } from './machine-source.ts';
 import type { NamedMachines } from './machines/types.ts';
 import type { EmbeddedNode } from './node.ts';
@@ -15,6 +14,7 @@ import type { NodeOptions } from './start-node.ts';
 import { exitIfUnhandled } from './unhandled.ts';
 
 const importNode = lazily(() => import('./node.ts'));
+const importLogger = lazily(() => import('./default-logger.ts'));
 const importOptions = lazily(() => import('./machines/options.ts'));
 const importHandles = lazily(() => import('./machines/handles.ts'));
 
@@ -38,7 +38,7 @@ async function start(options: NodeOptions<MachineType, NamedMachines>): Promise<
     );
   checkServerRuntime();
   const secrets = [settings.secret, settings.previousSecret];
-  const log = detached(logger ?? stderrLogger(settings.address));
+  const log = detached(logger ?? (await retry(importLogger)).defaultLogger(settings.address));
   const expected = machine === undefined ? null : expectedOf(machine);
   const spawn = async (): Promise<NodeThread> => new NodeThread(settings, expected, log);
   const prepare = async () => ({

@@ -42,7 +42,7 @@ export interface NodeOptions<
   readonly settings?: SettingsOf<Of> | undefined;
   /**
    * Receives the node's log messages, in the application's thread. The node never waits for the logger.
-   * @defaultValue warnings and errors go to standard error
+   * @defaultValue a pino logger, which writes warnings and errors to standard error
    */
   readonly logger?: Logger;
 }

@@ -123,7 +123,7 @@ for (const { format, minify, external } of rotation.shareOf(BUILDS, JSON.stringi
     const run = () => runCommand(process.execPath, file, join(folder, 'data'));
     const { code, stdout, stderr } = await run();
     assert.deepEqual([code, stdout], [7, 'starts file:\n1 NEGATIVE INVALID_INPUT 1 news true true\n'], stderr);
-    assert.match(stderr, /^(scriptorium node warning: .*\n)*$/);
+    assert.match(stderr, /^(\{"level":40,.*"name":"scriptorium".*\n)*$/);
     if (external.length > 0) return;
     rmSync(join(folder, 'node_modules/scriptorium'));
     assert.match((await run()).stdout, /^NOT_BUILT .* none is installed beside .*; install version/m);

@@ -71,7 +71,7 @@ test("the tutorial's program keeps its data when it runs under tsx, compiled by 
     }
     sold.push(seat);
     await application.end('SIGTERM');
-    assert.doesNotMatch(application.output, /error|not deployed/i);
+    assert.doesNotMatch(application.output, /error|"level":50|not deployed/i);
   }
 
   await sell('A1', '--import', import.meta.resolve('tsx'), 'server.ts');

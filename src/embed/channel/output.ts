@@ -4,9 +4,8 @@
  * forwarding of stdout and stderr is not used, because it would block a state machine that prints while the application
  * is busy.
  */
-import { inspect } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
-import { type Logger, silentLogger } from '../../base/log.ts';
+import type { Logger } from '../../base/log.ts';
 import { cloneable } from './errors.ts';
 import type { Output } from './messages.ts';
 
@@ -64,15 +63,6 @@ const ignore = (): void => {};
  * Writes to a stream and ignores errors, so that a closed pipe does not end the process. A failed write first calls
  * its callback, and then emits an `error` event, which would throw without a listener. So the callback adds a listener.
  */
-function print(stream: NodeJS.WriteStream, text: string | Uint8Array): void {
+export function print(stream: NodeJS.WriteStream, text: string | Uint8Array): void {
   stream.write(text, (error) => error && stream.off('error', ignore).once('error', ignore));
-}
-
-/** Returns the default logger of a node, which prints warnings and errors to stderr. */
-export function stderrLogger(name = 'node'): Logger {
-  const at = (level: string) => (fields: object, message: string) => {
-    const details = inspect(fields, { breakLength: Number.POSITIVE_INFINITY });
-    print(process.stderr, `scriptorium ${name} ${level}: ${message}${details === '{}' ? '' : ` ${details}`}\n`);
-  };
-  return { ...silentLogger, warn: at('warning'), error: at('error') };
 }

@@ -142,7 +142,11 @@ test('a program that restarts the node and then stops it', async (context) => {
     assert.deepEqual([status, stdout], [0, 'loaded 0\n0\n63 CLOSED not-executed\n'], stderr);
   });
   await context.test('prints only warnings, among them the error of an onStop function', () => {
-    assert.match(stderr, /^(scriptorium node warning: .*\n)+$/, 'only warnings are printed; a busy host may add some');
-    assert.match(stderr, /an onStop callback threw an error \{ error: 'no server' \}/);
+    assert.match(
+      stderr,
+      /^(\{"level":40,.*"name":"scriptorium".*\n)+$/,
+      'only warnings are printed; a busy host may add some',
+    );
+    assert.match(stderr, /"error":"no server","msg":"an onStop callback threw an error"/);
   });
 });

@@ -1,6 +1,6 @@
 /** Tests `Caller`, the application's end of the channel to the node's thread. The tests play the node's thread. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
@@ -249,9 +249,21 @@ test('an error keeps its class, fields and cause across the channel, even with a
   assert.deepEqual([{ ...copy }, copy.message, (copy.cause as typeof cause).code], [{ ...error }, 'outer', 7]);
 });
 
+test('the default logger writes the same line with and without --frozen-intrinsics', () => {
+  const code = `import('${new URL('../../../src/embed/default-logger.js', import.meta.url)}').then(({ defaultLogger }) => {
+    defaultLogger('a:1').info({}, 'quiet');
+    defaultLogger('a:1').warn({ shard: 2 }, 'loud');
+  })`;
+  for (const flags of [[], ['--frozen-intrinsics']]) {
+    const { stderr } = spawnSync(process.execPath, ['--no-warnings', ...flags, '-e', code], { encoding: 'utf8' });
+    const { level, name, node, shard, msg } = JSON.parse(stderr);
+    assert.deepEqual([level, name, node, shard, msg], [40, 'scriptorium', 'a:1', 2, 'loud']);
+  }
+});
+
 test('a warning does not crash the process when the pipe of stderr is closed', () => {
-  const code = `import('${new URL('../../../src/embed/channel/output.js', import.meta.url)}').then(({ stderrLogger }) => {
-    for (const millis of [1, 20, 40]) setTimeout(() => stderrLogger().warn({}, '.'.repeat(2 ** 17)), millis);
+  const code = `import('${new URL('../../../src/embed/default-logger.js', import.meta.url)}').then(({ defaultLogger }) => {
+    for (const millis of [1, 20, 40]) setTimeout(() => defaultLogger().warn({}, '.'.repeat(2 ** 17)), millis);
   })`;
   execFileSync('bash', ['-o', 'pipefail', '-c', '"$0" -e "$1" 2>&1 | true', process.execPath, code]);
 });
