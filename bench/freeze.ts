@@ -6,6 +6,7 @@
  * It prints the time of `freeze`, of the first snapshot and of its steps. The results are the ratios of the second
  * snapshot to the first, in time and in encoded bytes.
  */
+
 import { hash } from 'node:crypto';
 import { Values } from '../src/apps/kv/values.ts';
 import { OPERATION } from '../src/apps/logs/format/operations.ts';
@@ -16,6 +17,7 @@ import { TimerTable } from '../src/apps/typed/timers/table.ts';
 import { formatBytes, formatCount } from '../src/base/format.ts';
 import { Entry } from '../src/node/machine/entry.ts';
 import type { FrozenPiece, FrozenState } from '../src/node/machine/frozen-state.ts';
+import { sumOf, timed } from './timing.ts';
 
 const CHANGES = 100;
 const NOW_MILLIS = 1_800_000_000_000;
@@ -71,21 +73,21 @@ const TABLES: Record<string, () => Table> = {
 
 /** Reads the pieces that are not in `known`, as a worker does. */
 function takeSnapshot(table: Table, known: WeakSet<FrozenPiece>) {
-  const start = performance.now();
-  const frozen = table.freeze();
-  let last = performance.now();
-  const freezeMillis = last - start;
-  const steps: number[] = [];
+  const { millis: freezeMillis, result: frozen } = timed(() => table.freeze());
+  const pieces = frozen.pieces()[Symbol.iterator]();
   let bytes = 0;
-  for (const piece of frozen.pieces()) {
+  /** Returns false after the last piece. */
+  const takeStep = (): boolean => {
+    const { done, value: piece } = pieces.next();
+    if (done) return false;
     if (!known.has(piece)) bytes += piece.bytes().length;
     known.add(piece);
-    const now = performance.now();
-    steps.push(now - last);
-    last = now;
-  }
+    return true;
+  };
+  const steps: number[] = [];
+  for (let step = timed(takeStep); step.result; step = timed(takeStep)) steps.push(step.millis);
   frozen.release();
-  return { freezeMillis, millis: last - start, bytes, steps: steps.sort((one, other) => one - other) };
+  return { freezeMillis, millis: freezeMillis + sumOf(steps), bytes, steps: steps.sort((one, other) => one - other) };
 }
 
 for (const [name, create] of Object.entries(TABLES)) {

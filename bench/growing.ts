@@ -4,6 +4,7 @@
  * Needs fio, and a disk that nothing else uses, because bytes and cache flushes are read from the device's counters.
  * Exits with 1 if a target is missed.
  */
+
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -12,6 +13,7 @@ import { median } from '../src/base/statistics.ts';
 import { DurableLog } from '../src/journal.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 import { roundsAsked } from './rounds.ts';
+import { timeAwaitedCalls } from './timing.ts';
 
 const MIB = 1024 * 1024;
 const ENTRY = randomBytes(64 * 1024);
@@ -63,9 +65,8 @@ async function append(log: DurableLog, entry: Buffer, count: number, inFlight: n
 
 async function runLog(log: DurableLog, inFlight: number): Promise<Run> {
   const before = deviceCounts();
-  const start = performance.now();
-  await append(log, ENTRY, BYTES / ENTRY.length, inFlight);
-  const bytesPerSecond = (BYTES * 1000) / (performance.now() - start);
+  const [millis] = await timeAwaitedCalls(1, () => append(log, ENTRY, BYTES / ENTRY.length, inFlight));
+  const bytesPerSecond = (BYTES * 1000) / millis!;
   return { bytesPerSecond, written: (deviceCounts().bytes - before.bytes) / BYTES };
 }
 

@@ -4,6 +4,7 @@
  * such a buffer. Each result is a ratio to that baseline. The last lines compare copies into shared memory with an
  * ordinary copy.
  */
+
 import { once } from 'node:events';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import { copyInto } from '../src/base/bytes.ts';
@@ -12,6 +13,7 @@ import { MachineHost } from '../src/node/machine/host.ts';
 import { EntryWriter } from '../src/wire/batch/entries.ts';
 import { emptyResults } from '../src/wire/results.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
+import { meanMicros, timeAwaitedCalls } from './timing.ts';
 
 const COMMAND = Buffer.alloc(256, 7);
 const COMMANDS_PER_BATCH = [1, 64, 500];
@@ -22,11 +24,7 @@ const UNALIGNED = 4;
 
 /** Prints the median time of the subject and of the baseline, and the median of their ratios. */
 async function compare(what: string, baseline: () => unknown, subject: () => unknown): Promise<void> {
-  const microsOf = async (trip: () => unknown): Promise<number> => {
-    const start = performance.now();
-    for (let done = 0; done < TRIPS_PER_ROUND; done++) await trip();
-    return ((performance.now() - start) * 1000) / TRIPS_PER_ROUND;
-  };
+  const microsOf = async (trip: () => unknown) => meanMicros(await timeAwaitedCalls(TRIPS_PER_ROUND, trip));
   const rounds = { rounds: roundsAsked(15), alternates: true };
   const [base = [], own = []] = await inTurn([baseline, subject], rounds, microsOf);
   const times = `${median(own)!.toFixed(1)} µs beside ${median(base)!.toFixed(1)} µs`;

@@ -3,6 +3,7 @@
  * was idle. It appends one batch after the other, from the second segment on, and compares a journal that has rested
  * with one that has not. The journals lie in the system's temporary folder.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ import { Journal } from '../src/storage/journal.ts';
 import { encodeBatch } from '../src/wire/batch/batch.ts';
 import { EntryWriter } from '../src/wire/batch/entries.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
+import { timeAwaitedCalls } from './timing.ts';
 
 const KIBIBYTE = 1024;
 const SEGMENT_BYTES = 16 * 1024 * KIBIBYTE;
@@ -33,26 +35,20 @@ async function measure(batchBytes: number, hasRested: boolean): Promise<number[]
     const writer = new EntryWriter();
     writer.append(Buffer.alloc(batchBytes, 7));
     const entries = writer.take();
-    const micros: number[] = [];
-    for (
-      let firstIndex = 1;
-      journal.stats().blockBytes < 0.98 * (1 + MEASURED_SEGMENTS) * SEGMENT_BYTES;
-      firstIndex++
-    ) {
-      const { bytes } = encodeBatch({
-        kind: 'command',
-        sublog: 0,
-        term: 1,
-        firstIndex,
-        timestampMillis: 0,
-        ...entries,
-      });
-      const isMeasured = journal.stats().blockBytes >= SEGMENT_BYTES;
-      const startMillis = performance.now();
-      await offline.durable(journal.append(bytes));
-      if (isMeasured) micros.push(1000 * (performance.now() - startMillis));
+    let firstIndex = 1;
+    let bytes: Uint8Array;
+    const encodeNext = (): void => {
+      const place = { kind: 'command', sublog: 0, term: 1, firstIndex: firstIndex++, timestampMillis: 0 } as const;
+      bytes = encodeBatch({ ...place, ...entries }).bytes;
+    };
+    const append = () => offline.durable(journal.append(bytes));
+    while (journal.stats().blockBytes < SEGMENT_BYTES) {
+      encodeNext();
+      await append();
     }
-    return micros;
+    // The last append must still fit, or it would start one more segment.
+    const appends = Math.floor(0.97 * MEASURED_SEGMENTS * (firstIndex - 1));
+    return (await timeAwaitedCalls(appends, append, encodeNext)).map((millis) => 1000 * millis);
   } finally {
     await journal.close();
     rmSync(directory, { recursive: true });

@@ -3,12 +3,14 @@
  * million by default), beside a plain Map and `v8.serialize`. There is no log and no disk, so nothing hides the store's
  * own cost. Exits with 1 if a target is missed.
  */
+
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { deserialize, getHeapStatistics, serialize } from 'node:v8';
 import { Store } from '../src/apps/typed/values/index.ts';
 import type { FrozenPiece } from '../src/node/machine/frozen-state.ts';
 import { collectInThread } from '../src/node/machine/memory/collect-garbage.ts';
+import { timed } from './timing.ts';
 
 const entries = Number(process.argv[2] ?? 1_000_000);
 const ENTRIES_PER_COMMAND = 1000;
@@ -26,12 +28,6 @@ function total(accounts: Accounts): number {
   let sum = 0;
   for (const { balance } of accounts.values()) sum += balance;
   return sum;
-}
-
-function timed<Result>(work: () => Result): { millis: number; result: Result } {
-  const start = performance.now();
-  const result = work();
-  return { millis: performance.now() - start, result };
 }
 
 function liveMebibytes(): number {

@@ -2,6 +2,7 @@
  * `npm run bench -- typed [ROUNDS [PART …]]` measures what a typed state machine costs. The parts are counter, hold,
  * timers, map and apply. Each target compares two measurements of this run. Exits with 1 if a target is missed.
  */
+
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
 import { decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND } from '../src/apps/typed/format/calls.ts';
@@ -14,6 +15,7 @@ import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
 import { runLoad } from '../src/tools/load/load.ts';
 import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
+import { meanMicros, timeCalls } from './timing.ts';
 import { holdMicros } from './typed/hold.ts';
 import machine, { keyOf, SHAPES, type Shape } from './typed/machine.ts';
 
@@ -107,9 +109,7 @@ function filledMachine(shape: Shape, size: number): Measure {
   for (const fill of fillsOf(shape, size)) apply(commandOf('fill', fill));
   return () => {
     const commands = Array.from({ length: CHANGES_PER_ROUND }, () => commandOf('change', { shape, key: anyKey(size) }));
-    const start = performance.now();
-    for (const command of commands) apply(command);
-    return ((performance.now() - start) * 1000) / commands.length;
+    return meanMicros(timeCalls(commands.length, () => apply(commands.pop()!)));
   };
 }
 
