@@ -6,6 +6,7 @@
 
 import { hostname } from 'node:os';
 import { FIRST_FREE_KIND } from './apps/logs/format/kinds.ts';
+import type { LogsStatus } from './apps/logs/server/status.ts';
 import type { Receiving } from './apps/typed/deliveries/options.ts';
 import { docsOfError } from './base/errors.ts';
 import { silentLogger } from './base/log.ts';
@@ -39,7 +40,11 @@ export async function importWorker(): Promise<void> {
 }
 
 /** A typed machine contains named logs, but many never use them. */
-const DEMAND_FOR_LOGS: Demand = { takes: (query) => query[0]! < FIRST_FREE_KIND, storesDataBlobs: true };
+const DEMAND_FOR_LOGS: Demand = {
+  takes: (query) => query[0]! < FIRST_FREE_KIND,
+  storesDataBlobs: true,
+  stats: { count: 0, bytes: 0, largest: [], busiest: [] } satisfies LogsStatus,
+};
 
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   queries: { load: async () => (await MODULES.typedServices()).queriesService },

@@ -321,4 +321,6 @@ export interface Demand {
   takes?(query: Uint8Array): boolean;
   /** Whether the service has the hooks for data blobs. An out-of-line value and the archive then start it. */
   readonly storesDataBlobs?: boolean;
+  /** The statistics that the worker's status shows until the service has started. Tools tell from them what a machine has. */
+  readonly stats?: object;
 }

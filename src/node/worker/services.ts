@@ -188,7 +188,7 @@ export class Services {
   /** Returns each service's status. Updates the services' alarms first, so that statuses and alarms agree. */
   statuses(): readonly (readonly [name: string, status: ServiceStatus])[] {
     this.#checkAlarms();
-    return this.#running.flatMap((service) => {
+    return this.#all.flatMap((service) => {
       const status = service.status();
       return status === undefined ? [] : [[service.name, status] as const];
     });

@@ -277,6 +277,8 @@ export class SupervisedService {
   }
 
   status(): ServiceStatus | undefined {
+    const stats = this.#isYetToStart ? this.#demand?.stats : undefined;
+    if (stats !== undefined) return { stats };
     return this.#dataOf<ServiceStatus>('status', OWN_STATUS);
   }
 

@@ -1,6 +1,8 @@
 /** A typed machine runs a service only once it needs it, whichever call is the first to do so. */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { machineClient } from '../../../src/machine.ts';
 import { startRig } from '../../harness/cluster.ts';
@@ -15,15 +17,18 @@ async function startCounter(context: TestContext) {
     const worker = await rig.startWorker('w', { machine: MACHINE });
     const { commands, watch } = machineClient<typeof counter>(worker);
     await commands.add(undefined, LONG);
-    const running = () => ['logs', 'timers'].filter((name) => name in worker.status().services);
+    // Only a service that runs adds tiles or tables to the status.
+    const running = () =>
+      ['logs', 'timers'].filter((name) => Object.keys(worker.status().services[name] ?? {}).length > 0);
     return { worker, commands, watch, running, log: new NamedLogs(worker, LONG).log('notes') };
   };
   return { ...(await start()), restart: start };
 }
 
 test('a counter runs no service for named logs or timers, until its first timer', async (context) => {
-  const { commands, watch, running } = await startCounter(context);
+  const { worker, commands, watch, running } = await startCounter(context);
   assert.deepEqual(running(), []);
+  assert.equal(logsStats(worker.status())?.count, 0, 'the command line must see that the machine has named logs');
   await commands.addSoon(undefined, LONG);
   for await (const count of watch.count()) if (count === 2) break;
   assert.deepEqual(running(), ['timers']);
