@@ -93,6 +93,7 @@ describe('servers started by hand', { timeout: 300_000 }, () => {
       assert.deepEqual([status.clusterId, status.leader, status.workers.length], [clusterId, 'hand', 1]);
       const nobody = `127.0.0.1:${port + 30}`;
       const named = await runHere('status', ...peers, '--workers', nobody);
+      assert.match(named.stdout, /^cluster \S+ is NOT healthy; leader \S+, commit \d+/);
       assert.match(named.stdout, new RegExp(`^${nobody} +unreachable$`, 'm'));
     } finally {
       await Promise.all(

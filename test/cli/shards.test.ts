@@ -91,6 +91,8 @@ test('the command line serves, shows and changes the shards of a named machine',
     await alarmsAre('shard-without-worker');
     const printed = await fail('status');
     assert.match(printed, /^seats\/1 +no worker +none +0 /m);
+    assert.match(printed, /^cluster \S+ is NOT healthy\nbad: shard-without-worker/, 'the verdict comes first');
+    assert.doesNotMatch(printed, /shard 0|\b(term|durable|learner)\b/, 'the empty log of shard 0 is left out');
     assert.match(printed, /NO_LEADER: shard seats\/1: no running worker/);
   });
 

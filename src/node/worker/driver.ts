@@ -432,7 +432,9 @@ export class WorkerDriver {
       this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'a transfer of leadership has ended');
       this.#transferred(outcome === 'done');
     }
-    for (const anomaly of effects.anomalies) this.#options.log.error(anomaly, ANOMALIES[anomaly.kind]);
+    // A new disk is expected to happen, and a scribe with peers heals by itself. The other anomalies need an operator.
+    for (const anomaly of effects.anomalies)
+      this.#options.log[anomaly.kind === 'unknown-disk' ? 'warn' : 'error'](anomaly, ANOMALIES[anomaly.kind]);
   }
 
   #committed(batches: readonly Batch[], now: number): void {

@@ -715,8 +715,8 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /accepted by scribe a, scribe b, scribe c, worker w1$/,
   ],
   ['a previous secret that nothing needs', CHANGED, 'droppable-secret', 'the cluster', /accepted by scribe a, .* w1$/],
-  ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-data-blob', 'scribe b', /is missing 2 data blobs/],
-  ['two of three scribes in one zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
+  ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-object', 'scribe b', /is missing 2 data blobs/],
+  ['two of three scribes in one zone', zoned('xxy'), 'zone-holds-quorum', 'the cluster', /zone x \(a, b\)/],
   [
     'a zone that quorums need',
     { ...zoned('xyz'), configuration: ALL_ELECT },
@@ -759,7 +759,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   [
     'one unreachable spare of two',
     { w1: { spares: { ...SPARES, spares: [SILENT_SPARE, { ...SILENT_SPARE, state: 'ready' }] } } },
-    'unusable-spare',
+    'no-spare',
     'spare at d:1',
     /unreachable/,
   ],

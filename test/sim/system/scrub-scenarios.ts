@@ -426,7 +426,7 @@ export async function partialRestore(world: World): Promise<void> {
   const { isWhole, level, told } = toolsOf(stage);
   const log = (await new LogWorkload(cluster).connect('heir')).log('orders');
   await log.append(recordOf(RECORDS + 1), { at: RECORDS + 1 });
-  await told('missing-data-blob');
+  await told('missing-object');
   const unreadableFrom = async (first: number): Promise<number[]> => {
     const indexes: number[] = [];
     for (let from = first; from <= RECORDS + 1; from++) {

@@ -161,44 +161,56 @@ const describeOverrides = (status: ClusterStatus): string[] =>
 
 const daysLeft = (days: number): string => (days < 0 ? 'expired' : `${days} day${days === 1 ? '' : 's'} left`);
 
-function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: string | undefined): void {
-  const shown = shard ?? (status.shards && '0');
-  const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
-  print(
-    `cluster ${status.clusterId ?? 'unknown'}${shown === undefined ? '' : `, shard ${shown}`}: ` +
-      `term ${status.term}, leader ${status.leader ?? 'none'}, ` +
-      `commit ${status.commitIndex}${applied}`,
-  );
-  const withZone = zoneColumn([...status.scribes.filter(answered), ...status.workers].map(zoneOf));
-  const scribeRow = (scribe: ScribeReport): (string | number)[] =>
+/** Says in a few words whether another server may be stopped. */
+function verdictOf(alarms: readonly Alarm[]): string {
+  if (healthOf(alarms) === 'bad') return 'is NOT healthy';
+  return alarms.length === 0
+    ? 'is healthy'
+    : `is healthy, with ${alarms.length} warning${alarms.length === 1 ? '' : 's'}`;
+}
+
+/** Whether the log of `status` is worth showing. It is not if it is shard 0 of a cluster that has only named machines. */
+const hasMachine = ({ shards, workers }: ClusterStatus): boolean =>
+  shards === undefined || workers.length === 0 || workers.some(({ isIdle }) => !isIdle);
+
+function describePosition({ leader, commitIndex, appliedIndex }: ClusterStatus): string {
+  return `leader ${leader ?? 'none'}, commit ${commitIndex}${appliedIndex === null ? '' : `, applied ${appliedIndex}`}`;
+}
+
+function scribeTable(status: ClusterStatus, alarms: readonly Alarm[]): string {
+  const withZone = zoneColumn(status.scribes.filter(answered).map(zoneOf));
+  const ofLog = <Cell>(...cells: Cell[]): Cell[] => (hasMachine(status) ? cells : []);
+  const rowOf = (scribe: ScribeReport): (string | number)[] =>
     answered(scribe)
       ? [
           scribe.scribeId,
           scribe.address,
           stateOf(alarmsAbout(alarms, titleOf(scribe))),
-          scribe.term,
-          scribe.tail.index,
-          scribe.durableIndex,
-          scribe.commitIndex,
-          formatBytes(scribe.logBytes),
-          scribe.snapshot?.index ?? 'none',
-          scribe.maxLeaseMillis,
+          ...ofLog<string | number>(
+            scribe.tail.index,
+            scribe.durableIndex,
+            scribe.commitIndex,
+            formatBytes(scribe.logBytes),
+            scribe.snapshot?.index ?? 'none',
+            scribe.maxLeaseMillis,
+          ),
         ]
       : [scribe.scribeId ?? '?', scribe.address, scribe.state];
-  print(
-    formatTable([
-      withZone(
-        ['scribe', 'address', 'state', 'term', 'tail', 'durable', 'commit', 'log', 'snapshot', 'lease ms'],
-        'zone',
-      ),
-      ...status.scribes.map((scribe) => withZone(scribeRow(scribe), answered(scribe) ? zoneOf(scribe) : null)),
-    ]),
-  );
-  const workerRow = (worker: WorkerStatus): (string | number)[] => [
+  return formatTable([
+    withZone(
+      ['scribe', 'address', 'state', ...ofLog('tail', 'durable', 'commit', 'log', 'snapshot', 'lease ms')],
+      'zone',
+    ),
+    ...status.scribes.map((scribe) => withZone(rowOf(scribe), answered(scribe) ? zoneOf(scribe) : null)),
+  ]);
+}
+
+function workerTable({ workers, unreachableWorkers }: ClusterStatus): string {
+  const withZone = zoneColumn(workers.map(zoneOf));
+  const rowOf = (worker: WorkerStatus): (string | number)[] => [
     worker.workerId,
     worker.role,
     worker.notReady?.split(':')[0] ?? 'ready',
-    worker.term,
     worker.tailIndex,
     worker.commitIndex,
     worker.appliedIndex,
@@ -207,23 +219,27 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: str
     worker.isIdle ? 'none' : worker.machine,
     worker.code.slice(0, 6),
   ];
-  const rows = [
-    ...status.workers.map((worker) => withZone(workerRow(worker), zoneOf(worker))),
-    ...status.unreachableWorkers.map((at) => withZone([at, 'unreachable'], null)),
-  ];
-  if (rows.length > 0)
-    print(
-      formatTable([
-        withZone(
-          ['worker', 'role', 'state', 'term', 'tail', 'commit', 'applied', 'lease', 'memory', 'machine', 'code'],
-          'zone',
-        ),
-        ...rows,
-      ]),
-    );
+  return formatTable([
+    withZone(['worker', 'role', 'state', 'tail', 'commit', 'applied', 'lease', 'memory', 'machine', 'code'], 'zone'),
+    ...workers.map((worker) => withZone(rowOf(worker), zoneOf(worker))),
+    ...unreachableWorkers.map((at) => withZone([at, 'unreachable'], null)),
+  ]);
+}
+
+/**
+ * Prints the verdict and its reasons first, and the details below. Terms are left to `--json`: a candidate raises the term by
+ * a random amount, so the number says nothing about how many elections there were.
+ */
+function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: string | undefined): void {
+  const shown = shard ?? (status.shards && '0');
+  const position = `; ${shown === undefined ? '' : `shard ${shown}: `}${describePosition(status)}`;
+  print(`cluster ${status.clusterId ?? 'unknown'} ${verdictOf(alarms)}${hasMachine(status) ? position : ''}`);
+  for (const line of alarmLines(alarms)) print(line);
+  print(`failure tolerance: ${describeTolerance(status)}`);
+  print(scribeTable(status, alarms));
+  if (hasMachine(status) && status.workers.length + status.unreachableWorkers.length > 0) print(workerTable(status));
   if (status.shards !== undefined)
     print(formatTable([SHARD_COLUMNS, ...status.shards.map((shard) => shardRow(shard, alarms).cells)]));
-  print(`failure tolerance: ${describeTolerance(status)}`);
   for (const line of describeServices(status.workers).lines) print(printable(aimedAt(shard, line)));
   for (const line of describeSpares(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
@@ -234,7 +250,6 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: str
   for (const line of describeMachineSettings(status.workers)) print(printable(line));
   for (const { workerId, deploy } of status.workers)
     if (deploy !== null) print(printable(`${workerId} is waiting to deploy the code ${deploy.wanted.slice(0, 6)}`));
-  for (const line of alarmLines(alarms)) print(line);
 }
 
 /** Describes the machine settings, in one line per code version. During a deploy, workers may run two versions. */

@@ -213,15 +213,10 @@ export const DERIVED_ALARMS = {
     costs: 'the old code goes on serving',
     remedy: 'fix what the error names, or start the workers with the old code',
   },
-  'zone-holds-entries': {
-    severity: 'warning',
-    costs: 'the loss of that zone stops the cluster, and can lose acknowledged writes',
-    remedy: 'spread the scribes over three zones or more with `members replace`',
-  },
   'zone-holds-quorum': {
     severity: 'warning',
-    costs: 'the loss of that zone stops the cluster, at the latest when the leader changes',
-    remedy: 'spread the scribes over three zones or more, or choose other quorums',
+    costs: 'the loss of that zone stops the cluster, and may lose acknowledged writes if the message says so',
+    remedy: 'spread the scribes over three zones or more with `members replace`, or choose other quorums',
   },
   'zone-holds-workers': {
     severity: 'warning',
@@ -240,13 +235,9 @@ export const DERIVED_ALARMS = {
   },
   'no-spare': {
     severity: 'warning',
-    costs: 'a dead scribe is not replaced automatically',
-    remedy: 'give all workers the same --spares, and start a scribe on a blank directory at one of those addresses',
-  },
-  'unusable-spare': {
-    severity: 'warning',
-    costs: 'fewer dead scribes can be replaced automatically',
-    remedy: 'start the spare on a blank directory with free space, or remove it from --spares',
+    costs: 'fewer dead scribes, or none, can be replaced automatically',
+    remedy:
+      'give all workers the same --spares, and start a scribe on a blank directory with free space at each of those addresses',
   },
   'no-lease': {
     severity: 'warning',
@@ -258,14 +249,9 @@ export const DERIVED_ALARMS = {
     costs: 'until the scribe is replaced, the cluster survives fewer further failures',
     remedy: 'wait, or fix what the message names; `members replace` replaces the scribe at once',
   },
-  'missing-data-blob': {
-    severity: 'warning',
-    costs: 'old records of named logs are on fewer disks than they should be',
-    remedy: 'wait for the scribe to fetch its copy; if the alarm stays, check free space and the links between scribes',
-  },
   'missing-object': {
     severity: 'warning',
-    costs: 'the snapshot or bundle is on fewer disks than it should be',
+    costs: 'the snapshot, bundle or data blob is on fewer disks than it should be',
     remedy: 'wait for the scribe to fetch its copy; if the alarm stays, check free space and the links between scribes',
   },
 } as const satisfies Readonly<Record<string, Omit<AlarmKind, 'code' | 'scope'>>>;

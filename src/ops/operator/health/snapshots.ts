@@ -46,24 +46,31 @@ const describe = (objects: ObjectsStatus['damaged']): string =>
     .map(({ id, kind, index }) => (index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`))
     .join(', ');
 
+const dataBlobs = (count: number): string => `${formatCount(count)} data blob${count === 1 ? '' : 's'}`;
+
+function checkMissing(scribe: ScribeStatus): readonly Alarm[] {
+  const { objects, dataBlobs: blobs } = scribe;
+  const missing = [describe(objects.missing), blobs.missing > 0 ? dataBlobs(blobs.missing) : ''].filter(
+    (text) => text !== '',
+  );
+  if (missing.length === 0) return [];
+  const detail = objects.lastError ?? blobs.lastError;
+  const message = `it is missing ${missing.join(', and ')}`;
+  return [alarm('missing-object', { ...about(scribe), message, ...(detail !== null && { detail }) })];
+}
+
 /** Checks a scribe's snapshots and bundles, which its status calls objects. */
 function checkObjects(scribe: ScribeStatus): readonly Alarm[] {
-  const { damaged, missing, lastError } = scribe.objects;
+  const { damaged, lastError } = scribe.objects;
   const why = lastError === null ? {} : { detail: lastError };
-  const found: Alarm[] = [];
-  if (damaged.length > 0) {
-    const message = `its disk cannot read ${describe(damaged)}`;
-    found.push(alarm('damaged-object', { ...about(scribe), state: 'damaged', message, ...why }));
-  }
-  if (missing.length > 0)
-    found.push(alarm('missing-object', { ...about(scribe), message: `it is missing ${describe(missing)}`, ...why }));
-  return found;
+  if (damaged.length === 0) return [];
+  const message = `its disk cannot read ${describe(damaged)}`;
+  return [alarm('damaged-object', { ...about(scribe), state: 'damaged', message, ...why })];
 }
 
 function checkDataBlobs(scribe: ScribeStatus): readonly Alarm[] {
-  const { damaged, missing, isFull, bytes, lastError } = scribe.dataBlobs;
+  const { damaged, isFull, bytes, lastError } = scribe.dataBlobs;
   const why = lastError === null ? {} : { detail: lastError };
-  const dataBlobs = (count: number): string => `${formatCount(count)} data blob${count === 1 ? '' : 's'}`;
   const found: Alarm[] = [];
   if (damaged > 0) {
     const message = `its disk cannot read parts of ${dataBlobs(damaged)}`;
@@ -76,10 +83,6 @@ function checkDataBlobs(scribe: ScribeStatus): readonly Alarm[] {
         message: `it has no room for more than ${formatBytes(bytes)} of data blobs`,
       }),
     );
-  if (missing > 0)
-    found.push(
-      alarm('missing-data-blob', { ...about(scribe), message: `it is missing ${dataBlobs(missing)}`, ...why }),
-    );
   return found;
 }
 
@@ -90,5 +93,6 @@ export function checkSnapshots(facts: ClusterFacts): readonly Alarm[] {
     ...(leader === null ? [] : checkTaking(leader, scribes)),
     ...scribes.flatMap(checkObjects),
     ...scribes.flatMap(checkDataBlobs),
+    ...scribes.flatMap(checkMissing),
   ];
 }

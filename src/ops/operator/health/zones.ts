@@ -20,7 +20,7 @@ function checkLayout(facts: ClusterFacts): readonly Alarm[] {
   if (configuration === null || unlabelled.length === serversIn(facts).length) return [];
   const risks = risksOf(configuration, zonesAmong(scribesIn(facts), workers));
   const found = risks.slice(0, 1).map((risk) =>
-    alarm(risk.commitsAlone ? 'zone-holds-entries' : 'zone-holds-quorum', {
+    alarm('zone-holds-quorum', {
       subject: CLUSTER,
       message: describeRisk(configuration, risk),
     }),
@@ -67,7 +67,7 @@ function checkSpares(facts: ClusterFacts): readonly Alarm[] {
   if (spares.length === 0 || spares.some(({ state }) => state === 'ready')) {
     for (const { address, state } of spares)
       if (state === 'unreachable' || state === 'failed')
-        found.push(alarm('unusable-spare', { subject: `spare at ${address}`, message: `its state is ${state}` }));
+        found.push(alarm('no-spare', { subject: `spare at ${address}`, message: `its state is ${state}` }));
     return found;
   }
   const each = spares.map(({ address, state }) => `${address}: ${state}`).join(', ');

@@ -38,11 +38,11 @@ export interface OverviewText {
 const NONE = '–';
 const orNone = <T>(value: T | null, format: (value: T) => string): string => (value === null ? NONE : format(value));
 
-function leaderTile({ leader, term, shards }: Overview): OverviewTile {
+function leaderTile({ leader, knownMillis, shards }: Overview): OverviewTile {
   const label = shards.length === 0 ? 'Leader' : 'Leader of shard 0';
   if (leader === null) return { label, value: 'none', note: 'no worker leads', health: 'bad', ageMillis: null };
   const { change } = leader;
-  const note = change === null ? `term ${term}` : `for ${formatSpan(change.ageMillis)}`;
+  const note = change === null ? `for at least ${formatSpan(knownMillis)}` : `for ${formatSpan(change.ageMillis)}`;
   return { label, value: leader.id, note, health: 'good', ageMillis: change?.ageMillis ?? null };
 }
 

@@ -6,7 +6,7 @@ import { healthOf } from '../health/checker.ts';
 import { describe } from '../health/kinds.ts';
 import { countingAmong, type ShardStatus } from './cluster-status.ts';
 
-export const SHARD_COLUMNS = ['shard', 'state', 'leader', 'workers', 'term', 'commit', 'copies', 'bytes', 'quota'];
+export const SHARD_COLUMNS = ['shard', 'state', 'leader', 'workers', 'code', 'commit', 'copies', 'bytes', 'quota'];
 
 export interface ShardRow {
   readonly health: Health;
@@ -45,7 +45,7 @@ export function shardRow(shard: ShardStatus, alarms: readonly Alarm[]): ShardRow
       stateOf(shard, own),
       status.leader ?? 'none',
       status.workers.length,
-      status.term,
+      status.workers.find(({ workerId }) => workerId === status.leader)?.code.slice(0, 6) ?? 'none',
       status.commitIndex,
       copiesOf(shard),
       formatBytes(usedBytes),
