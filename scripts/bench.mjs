@@ -52,4 +52,5 @@ if (!BENCHMARKS.some(([name]) => name === wanted)) {
 }
 const setup = spawnSync(process.execPath, [join(ROOT, 'scripts', 'setup.mjs')], { stdio: 'inherit' });
 if (setup.status !== 0) process.exit(1);
-await import(pathToFileURL(join(ROOT, 'dist', 'bench', `${wanted}.js`)).href);
+const folder = wanted === 'redis' ? 'packages/redis/bench' : 'bench';
+await import(pathToFileURL(join(ROOT, 'dist', folder, `${wanted}.js`)).href);

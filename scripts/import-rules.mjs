@@ -19,7 +19,7 @@ const LAYERS = {
   net: ['tls', 'links', 'status', 'rpc'],
   node: ['machine', 'client', 'scribe', 'worker'],
   ops: ['web', 'archive', 'operator', 'admin', 'bootstrap'],
-  apps: ['resp', 'kv', 'redis', 'placement', 'logs', 'streams', 'typed', 'testing'],
+  apps: ['resp', 'kv', 'placement', 'logs', 'streams', 'typed', 'testing'],
   embed: ['channel', 'handlers', 'machines'],
   tools: ['load', 'cluster', 'machine', 'fleet', 'bench', 'tune', 'drive', 'stress'],
   cli: ['options', 'services', 'commands'],
@@ -138,9 +138,17 @@ const rules = [
   },
   {
     name: 'service-offers-kernel',
-    comment: 'The entry point scriptorium/service offers only the kernel.',
+    comment:
+      'The entry point scriptorium/service offers only the kernel, the codec of RESP, and the reading of a backup.',
     from: { path: '^src/service\\.ts$' },
-    to: { path: '^src/', pathNot: KERNEL.map(inFolder) },
+    to: { path: '^src/', pathNot: [...KERNEL.map(inFolder), inFolder('apps/resp'), '^src/read-backup\\.ts$'] },
+  },
+  {
+    name: 'workspace-on-service',
+    comment:
+      'A package in packages/ uses the main package only by the name scriptorium/service, as any other package could.',
+    from: { path: '^packages/[^/]+/src/' },
+    to: { path: '^(src|test|dist)/', pathNot: '^dist/src/service\\.(d\\.ts|js)$' },
   },
   {
     name: 'pure-core',

@@ -15,9 +15,10 @@ import { join } from 'node:path';
 import { ROOT, say } from './steps.mjs';
 
 const readJson = (name) => JSON.parse(readFileSync(join(ROOT, name), 'utf8'));
-const manifest = { ...readJson('package.json'), devDependencies: {}, overrides: {} };
+const manifest = { ...readJson('package.json'), workspaces: [], devDependencies: {}, overrides: {} };
 const lock = readJson('package-lock.json');
-const packages = { ...Object.fromEntries(Object.entries(lock.packages).filter(([, { dev }]) => !dev)), '': manifest };
+const isOfMainPackage = ([path, { dev, link }]) => !dev && !link && !path.startsWith('packages/');
+const packages = { ...Object.fromEntries(Object.entries(lock.packages).filter(isOfMainPackage)), '': manifest };
 
 const scratch = mkdtempSync(join(tmpdir(), 'scriptorium-sbom-'));
 try {

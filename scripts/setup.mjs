@@ -8,11 +8,24 @@
  * The old addon stays in place until the new one is linked, so programs that use this checkout are not disturbed.
  */
 import { createHash } from 'node:crypto';
-import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 import { canRun, ROOT, run, runLong, runScript, StepError, say } from './steps.mjs';
 
+const WORKSPACE = 'packages/redis';
+const TSC = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
 const STATE = join(ROOT, 'dist', '.setup');
 const ADDON = join(ROOT, 'build', 'Release', 'scriptorium.node');
 const NATIVE_STAMP = join(ROOT, 'build', 'Release', 'made-from.txt');
@@ -172,10 +185,19 @@ async function compileTypeScript(toRun) {
   const isNew = !existsSync(join(ROOT, 'dist', 'tsconfig.tsbuildinfo'));
   const canCompileTests = existsSync(join(ROOT, 'node_modules', UWS));
   const project = toRun && (isNew || !canCompileTests) ? 'tsconfig.run.json' : 'tsconfig.json';
-  const args = [join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'), '-b', project];
+  const args = [TSC, '-b', project];
   if (isNew && !existsSync(join(ROOT, 'dist', 'run.tsbuildinfo')))
     await runLong('compiling TypeScript', process.execPath, args);
   else run('compiling TypeScript', process.execPath, args);
+}
+
+/** Compiles the Redis engine as a package of its own, which finds this checkout under the name `scriptorium`. */
+function compileWorkspace() {
+  const link = join(ROOT, WORKSPACE, 'node_modules', 'scriptorium');
+  mkdirSync(dirname(link), { recursive: true });
+  if (!existsSync(link)) symlinkSync('../../..', link);
+  run('compiling the Redis engine', process.execPath, [TSC, '-p', WORKSPACE]);
+  chmodSync(join(ROOT, WORKSPACE, 'dist', 'main.js'), 0o755);
 }
 
 /**
@@ -196,8 +218,9 @@ function copyFiles() {
 
 /** Deletes what was compiled from sources that are gone, so that nothing loads it and no package contains it. */
 function deleteLeftovers() {
-  for (const folder of ['src', 'bench', 'examples', 'test']) {
-    const compiled = join(ROOT, 'dist', folder);
+  const folders = ['src', 'bench', 'examples', 'test', 'packages'].map((folder) => [folder, join('dist', folder)]);
+  for (const [folder, output] of [...folders, [join(WORKSPACE, 'src'), join(WORKSPACE, 'dist')]]) {
+    const compiled = join(ROOT, output);
     if (!existsSync(compiled)) continue;
     for (const name of readdirSync(compiled, { recursive: true })) {
       const source = name.replace(/\.(c?)js(\.map)?$/, '.$1ts').replace(/\.d\.(c?)ts$/, '.$1ts');
@@ -254,6 +277,7 @@ await runScript(() =>
     // The simulator's engine is built on one processor. Both steps must have ended before the lock is released.
     const results = await Promise.allSettled([toRun || buildSimulatedEngine(), compileTypeScript(toRun)]);
     for (const { status, reason } of results) if (status === 'rejected') throw reason;
+    compileWorkspace();
     copyFiles();
     deleteLeftovers();
   }),

@@ -98,6 +98,7 @@ jobs:
       # The script `prepack` would replace the four binaries with this machine's.
       - run: node scripts/sbom.mjs && npm pack --ignore-scripts
       - run: TARBALL=$(echo scriptorium-*.tgz) npm test -- e2e/install e2e/package-managers
+      - run: npm pack --ignore-scripts --workspace packages/redis
       - uses: actions/upload-artifact@v7
         with:
           name: package
@@ -129,3 +130,4 @@ jobs:
           name: package
       # The file exists only if the tag names the version of the package.
       - run: npm publish "./scriptorium-${GITHUB_REF_NAME#v}.tgz" --provenance --access public
+      - run: npm publish "./scriptorium-redis-${GITHUB_REF_NAME#v}.tgz" --provenance --access public

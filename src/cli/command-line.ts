@@ -5,7 +5,7 @@
  * follows:
  * - main.ts is the executable, and calls `runCommandLine`.
  * - commands/ has the commands, grouped as in `--help`; commands/index.ts lists them and loads them on demand.
- * - services/ has the commands and options of named logs, typed machines, HTTP streams, Redis and the archive.
+ * - services/ has the commands and options of named logs, typed machines, HTTP streams and the archive.
  * - program.ts parses the arguments. options/ declares options, and merges their values from flags, environment
  *   variables and the settings file.
  * - output.ts prints results, and lifetime.ts handles the signals that stop a server.

@@ -1,5 +1,7 @@
 /** The logger of a node that was given none. This is a file of its own, so that only such a node loads pino. */
+
 import { pino } from 'pino';
+import { systemClock } from '../base/clock.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
 import { print } from './channel/output.ts';
 
@@ -18,7 +20,7 @@ function loggerWithoutPino(node: string | undefined): Logger {
   const asJson = (_key: string, value: unknown): unknown => (typeof value === 'bigint' ? String(value) : value);
   const at = (level: number) => (fields: object, msg: string) =>
     write(
-      `${JSON.stringify({ level, time: Date.now(), pid: process.pid, name: NAME, node, ...fields, msg }, asJson)}\n`,
+      `${JSON.stringify({ level, time: systemClock.wallMillis(), pid: process.pid, name: NAME, node, ...fields, msg }, asJson)}\n`,
     );
   return { ...silentLogger, warn: at(40), error: at(50) };
 }

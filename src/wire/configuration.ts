@@ -162,7 +162,7 @@ const DELETED_NAMES = list(u16, MACHINE_NAME, MAX_SHARD_NUMBER).refuse(
 );
 
 /** The lowest version that can hold this configuration. */
-export function configurationVersion(configuration: Configuration): number {
+function configurationVersion(configuration: Configuration): number {
   const { quorums, outgoing, target, archive, hadArchive, wasRestored } = configuration;
   const second = outgoing ?? target;
   if (configuration.deletedNames !== undefined) return DELETED_NAMES_VERSION;

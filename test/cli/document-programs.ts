@@ -41,12 +41,15 @@ export const commandLinesIn = (script: string): string[][] =>
     (line!.match(/(?:'[^']*'|"[^"]*"|\S)+/g) ?? []).map((word) => word.replaceAll(/['"]/g, '')),
   );
 
-/** Installs this checkout in `folder` as the package `scriptorium`, with its command, by a symbolic link. */
+/** Installs this checkout in `folder` as the package `scriptorium`, with its commands, by a symbolic link. */
 export function linkPackage(folder: string): void {
   mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
   symlinkSync(ROOT, join(folder, 'node_modules', 'scriptorium'));
-  const command = `#!/bin/sh\nexec "${process.execPath}" "${PROGRAM}" "$@"\n`;
-  writeFileSync(join(folder, 'node_modules', '.bin', 'scriptorium'), command, { mode: 0o755 });
+  const programs = { scriptorium: PROGRAM, 'scriptorium-redis': join(ROOT, 'packages/redis/dist/main.js') };
+  for (const [name, program] of Object.entries(programs)) {
+    const command = `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`;
+    writeFileSync(join(folder, 'node_modules', '.bin', name), command, { mode: 0o755 });
+  }
 }
 
 /** The guides use many libraries, such as web frameworks, so a page may import any that this checkout has. */

@@ -26,7 +26,7 @@ for (const name of ['stdout', 'stderr'] as const)
   });
 
 /** These commands take over the output or the signals of their process. */
-const NEEDING_A_PROCESS = /^(scribe|worker|node|dev|demo|new|init|top|fleet|redis|tune|stress|bench(?! compare))\b/;
+const NEEDING_A_PROCESS = /^(scribe|worker|node|dev|demo|new|init|top|fleet|tune|stress|bench(?! compare))\b/;
 
 const needsProcess = (args: readonly string[]): boolean => NEEDING_A_PROCESS.test(args.join(' '));
 

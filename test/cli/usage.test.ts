@@ -31,7 +31,7 @@ describe('usage', () => {
     assert.equal(
       listed.map((word) => word.trim()).join(' '),
       'Run: new dev node build scribe worker fleet Data: call state log timers deliveries Watch: status top check explain inspect verify Measure: bench tune stress probe-disk ' +
-        'Change: members machines snapshot archive redis certificate token replay upgrade-code rollback Rescue: init repair skip release unsafe-recover',
+        'Change: members machines snapshot archive certificate token replay upgrade-code rollback Rescue: init repair skip release unsafe-recover',
     );
     assert.match(stdout, /Exit codes: 0 done/);
   });
@@ -118,9 +118,20 @@ describe('usage', () => {
       /^--peers or --cluster is required/,
     ],
     [
-      'Redis users without an engine',
-      ['worker', '--id', 'w', '--redis-users', 'f'],
-      /^--redis-users requires --engine/,
+      'an option without its engine',
+      ['worker', '--id', 'w', '--engine-option', 'users=f'],
+      /^--engine-option requires --engine/,
+    ],
+    [
+      'the name of a program as the engine',
+      ['worker', '--id', 'w', '--engine', 'redis-server'],
+      /install the package scriptorium-redis/,
+    ],
+    ['a package that is no engine', ['worker', '--id', 'w', '--engine', 'ws'], /is no EnginePackage/],
+    [
+      'an engine with --resp',
+      ['worker', '--id', 'w', '--engine', 'scriptorium-redis', '--resp', 'a:1'],
+      /address from --engine-option/,
     ],
     [
       'a worker on port 0',

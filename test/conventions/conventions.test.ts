@@ -31,7 +31,11 @@ test('the addon coerces no JavaScript value, because that fails in a thread that
 });
 
 test('every disk fault (S01 to S57) and protocol fault (P01 to P39) appears in the name of a test', () => {
-  const named = faultsInTestNames([join(ROOT, 'test'), join(ROOT, 'native', 'test')]);
+  const named = faultsInTestNames([
+    join(ROOT, 'test'),
+    join(ROOT, 'native', 'test'),
+    join(ROOT, 'packages/redis/test'),
+  ]);
   const codes = (letter: string, length: number): string[] =>
     Array.from({ length }, (_, at) => `${letter}${String(at + 1).padStart(2, '0')}`);
   assert.deepEqual(
@@ -50,8 +54,10 @@ test('docs/reference/errors.md has an entry for each error code, with its outcom
 // A test that never runs goes stale. `.ci/run` gives every test file its turn, and the checks below keep tests from escaping it.
 
 const read = (...path: string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
-const SOURCES = readdirSync(join(ROOT, 'test'), { recursive: true, encoding: 'utf8' }).filter((name) =>
-  name.endsWith('.ts'),
+const SOURCES = ['', '../packages/redis/test'].flatMap((folder) =>
+  readdirSync(join(ROOT, 'test', folder), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => join(folder, name)),
 );
 
 /** Programs that check nothing by themselves. They run tests, or a part of one for that test or for debugging. */

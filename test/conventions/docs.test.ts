@@ -42,7 +42,11 @@ test('the check of links fails for a missing file and for a missing heading', ()
 
 test('every path that a page names in backticks exists, except in the changelog', () => {
   const missing = PAGES.filter((page) => page !== 'CHANGELOG.md').flatMap((page) =>
-    [...proseOf(page).matchAll(/`((?:src|native|test|bench|scripts|examples|docs|\.ci|\.github)\/[\w./-]*)[` ]/g)]
+    [
+      ...proseOf(page).matchAll(
+        /`((?:src|packages|native|test|bench|scripts|examples|docs|\.ci|\.github)\/[\w./-]*)[` ]/g,
+      ),
+    ]
       .filter(([, path = '']) => !exists(path))
       .map(([, path]) => `${page}: ${path}`),
   );
@@ -161,7 +165,7 @@ const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
 test('docs/internals/rules.md lists exactly the labels that are cited', () => {
   const cited = new Map(
-    filesIn('src', 'native', 'bench', 'test', 'docs').flatMap((path) =>
+    filesIn('src', 'native', 'bench', 'test', 'docs', 'packages/redis/src', 'packages/redis/test').flatMap((path) =>
       codesIn(textOf(path)).map((code) => [code, path]),
     ),
   );

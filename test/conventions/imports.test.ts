@@ -42,6 +42,12 @@ const CASES: readonly Case[] = [
   ],
   ['the rig importing more than its exceptions', 'apps/testing/rig.ts', '../../ops/target.ts', 'rig-on-kernel'],
   ['an application in scriptorium/service', 'service.ts', './apps/kv/target.ts', 'service-offers-kernel'],
+  [
+    'a workspace importing a private module',
+    '../packages/redis/src/private.ts',
+    '../../../src/base/clock.ts',
+    'workspace-on-service',
+  ],
   ['the core importing the clock', 'core/clock.ts', '../base/clock.ts', 'pure-core'],
   ['the core importing a module of Node.js', 'core/files.ts', 'node:fs', 'pure-core'],
   ['the core importing a library', 'core/library.ts', 'pino', 'pure-core'],
@@ -81,7 +87,15 @@ function cruiseCases(): readonly Violation[] {
   const tree = writeTree(files);
   symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'));
   const preload = ['--import', join(ROOT, 'scripts/typescript-6.mjs')];
-  const command = [join(ROOT, 'node_modules/.bin/depcruise'), 'src', '--config', RULES, '--output-type', 'json'];
+  const command = [
+    join(ROOT, 'node_modules/.bin/depcruise'),
+    'src',
+    'packages',
+    '--config',
+    RULES,
+    '--output-type',
+    'json',
+  ];
   const { stdout, stderr } = spawnSync(process.execPath, [...preload, ...command], { cwd: tree, encoding: 'utf8' });
   assert.notEqual(stdout, '', stderr);
   return JSON.parse(stdout).summary.violations;
@@ -89,7 +103,7 @@ function cruiseCases(): readonly Violation[] {
 
 const errors = cruiseCases().filter(({ rule }) => rule.severity === 'error');
 const rulesBrokenBy = (...files: readonly string[]): string[] =>
-  errors.filter(({ from }) => files.some((file) => from === `src/${file}`)).map(({ rule }) => rule.name);
+  errors.filter(({ from }) => files.some((file) => from === join('src', file))).map(({ rule }) => rule.name);
 
 for (const [description, from, , rule] of CASES)
   test(`the import rules ${rule === null ? 'allow' : 'refuse'} ${description}`, () => {

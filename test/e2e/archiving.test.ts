@@ -1,28 +1,25 @@
 /** Tests how an operator manages an archive and restores clusters from it, with real processes and folders. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { NamedLog } from '../../src/apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
-import { KIND } from '../../src/apps/redis/replication/entries.ts';
 import { Client } from '../../src/node/client/client.ts';
-import { Archive } from '../../src/ops/archive/archive.ts';
 import { createKeyFile } from '../../src/ops/archive/key-file.ts';
 import { archiveStats } from '../../src/ops/archive/service/status.ts';
-import { openStore } from '../../src/ops/archive/store/open.ts';
 import { committedCommands } from '../../src/ops/operator/control/committed-commands.ts';
-import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
-import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { operate, runHere, succeedHere } from '../cli/in-process.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { RedisClient } from '../harness/redis-client.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { listingOf } from '../ops/archive/listing.ts';
 import { damage, filesOf } from '../ops/operator/archive/archived.ts';
-import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 import { takeSnapshotOf } from './operations.ts';
+import { archiveOf, commitIndexOf, restoring, SMALL } from './restoring.ts';
 
 test('an operator can turn an archive on, move it and turn it off', async (context) => {
   const path = temporaryDirectory();
@@ -99,61 +96,8 @@ test('an operator can turn an archive on, move it and turn it off', async (conte
   });
 });
 
-test('a Redis engine is archived when the archive is set after its workers have started', NEEDS_REDIS, async () => {
-  const path = temporaryDirectory();
-  await withCluster(withEngine({ scribes: 1 }), async (cluster) => {
-    const { leader } = await roles(cluster);
-    const write = () => runCommand('redis-cli', '-p', portOf(leader.redis), '-r', '20', 'incr', 'sales');
-    await write();
-    await succeedHere('archive', 'set', path, '--cluster', cluster.clusterFile);
-    await takeSnapshotOf(cluster);
-    await write();
-    const { commitIndex } = (await cluster.workerStatus(leader.id))!;
-    await until('all is archived', async () => {
-      const { index, snapshotIndex } = archiveStats(await cluster.workerStatus(leader.id))?.progress ?? {};
-      return ((index ?? 0) >= commitIndex && snapshotIndex) || undefined;
-    });
-    const { spans } = JSON.parse(await succeedHere('archive', 'verify', path, '--json'));
-    assert.deepEqual([spans.length, spans[0].first.index, spans[0].last.index >= commitIndex], [1, 1, true]);
-  });
-});
-
 // Each of the following tests restores one kind of state machine with `init --from`, to its state before an unwanted
 // command. Real workers write the archives.
-
-const SMALL = { scribes: 1, workers: 1 };
-
-const commitIndexOf = async (cluster: Cluster): Promise<number> => (await cluster.workerStatus('w1'))!.commitIndex;
-
-/**
- * Runs `live` on a cluster with an archive. Ends the cluster when the archive is complete and verified, and returns the
- * archive's URL.
- */
-async function archiveOf(
-  options: ClusterOptions,
-  live: (cluster: Cluster, archive: Archive) => Promise<void>,
-): Promise<string> {
-  const url = temporaryDirectory();
-  await Cluster.with(
-    { ...options, workerFlags: [...(options.workerFlags ?? []), '--archive', url] },
-    async (cluster) => {
-      const archive = new Archive(openStore(url), cluster.clusterId);
-      await live(cluster, archive);
-      const end = await commitIndexOf(cluster);
-      await until('the archive', async () =>
-        (await listingOf(archive)).segments.find(({ lastIndex }) => lastIndex >= end),
-      );
-      const verified = await succeedHere('archive', 'verify', '--cluster', cluster.clusterFile);
-      assert.match(verified, /can be restored: from entry 1 /);
-    },
-  );
-  return url;
-}
-
-const restoring = (options: ClusterOptions, url: string, index: number, ...flags: string[]): ClusterOptions => ({
-  ...options,
-  restore: ['--from', url, '--until', `${index}`, ...flags],
-});
 
 async function withClient<T>(cluster: Cluster, use: (client: Client) => Promise<T>): Promise<T> {
   const tls = join(cluster.directory, 'tls');
@@ -254,44 +198,3 @@ test('named logs are restored from archived data blobs', async (context) => {
     assert.match(stderr, /log orders has records in lost data blobs, between 1 and \d+/);
   });
 });
-
-test(
-  'a restore of the Redis engine keeps all or nothing of a transaction that spans entries',
-  NEEDS_REDIS,
-  async () => {
-    const options = withEngine(SMALL);
-    const large = 'x'.repeat(1536 * 1024);
-    let index = 0;
-    const url = await archiveOf(options, async (cluster, archive) => {
-      const redis = await RedisClient.connect(cluster.workers[0]!.redis);
-      await redis.call('SET', 'first', '1');
-      await takeSnapshotOf(cluster);
-      await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
-      for (const words of [
-        ['SET', 'second', '2'],
-        ['MULTI'],
-        ['SET', 'small', '3'],
-        ['SET', 'large', large],
-        ['EXEC'],
-        ['FLUSHALL'],
-      ])
-        await redis.call(...(words as [string]));
-      redis.close();
-      for await (const entry of committedCommands({
-        clusterId: cluster.clusterId,
-        scribes: [cluster.scribes[0]!.address],
-      }))
-        if (entry.command[0] === KIND.unfinished) ({ index } = entry);
-    });
-    for (const [last, keys] of [
-      [index, 2],
-      [index + 1, 4],
-    ] as const)
-      await Cluster.with(restoring(options, url, last), async (cluster) => {
-        const redis = await RedisClient.connect(cluster.workers[0]!.redis);
-        assert.equal(await redis.call('SET', 'new', '4'), 'OK');
-        assert.equal(await redis.call('DBSIZE'), keys + 1);
-        redis.close();
-      });
-  },
-);

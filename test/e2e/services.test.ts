@@ -215,7 +215,7 @@ describe('the npm package', () => {
 
   test('runs a plain counter without the files of the applications and the archive', async (context) => {
     const { folder, dist, rig, runWorker } = await install(context, tarball);
-    for (const part of ['apps/logs', 'apps/typed', 'apps/redis', 'apps/resp', 'apps/kv', 'ops/archive'])
+    for (const part of ['apps/logs', 'apps/typed', 'apps/kv', 'ops/archive'])
       rmSync(join(dist, 'src', part), { recursive: true });
     const counter = release(1);
     writeFileSync(

@@ -1,13 +1,11 @@
-/** Runs the manual's snippets for a browser and for Redis clients, each against a cluster of `scriptorium dev`. */
+/** Runs the manual's snippet for a browser against a cluster of `scriptorium dev`. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { compile, movePorts, PATIENT_ELECTION_MILLIS, runNode } from '../cli/document-programs.ts';
+import { compile, movePorts, PATIENT_ELECTION_MILLIS } from '../cli/document-programs.ts';
 import { succeedHere } from '../cli/in-process.ts';
 import { startDev } from '../cli/program.ts';
-import { NEEDS_REDIS, REDIS_SERVER } from '../e2e/engine/servers.ts';
 import { NEEDS_BROWSER, servePage, withPage } from '../harness/browser.ts';
-import { temporaryDirectory } from '../harness/temporary.ts';
 import { fileOn } from './snippets.ts';
 
 const PATIENT = ['--election-timeout-millis', String(PATIENT_ELECTION_MILLIS)];
@@ -22,14 +20,4 @@ test("a web page follows the events of the guide's state machine", NEEDS_BROWSER
     const [logged] = await Promise.all([page.waitForEvent('console'), page.goto(url)]);
     assert.equal(logged.text(), 'A1 ann');
   });
-});
-
-test('both Redis clients find the cluster through its Sentinel ports', NEEDS_REDIS, async () => {
-  await using dev = await startDev(join(temporaryDirectory(), 'data'), ...PATIENT, '--engine', REDIS_SERVER);
-  const program = `${movePorts(fileOn('guides/redis-engine.md', 'clients.ts'), dev.basePort)}
-    await ioredis.set('drink', 'tea');
-    console.log(await nodeRedis.get('drink'));
-    await Promise.all([ioredis.quit(), nodeRedis.close()]);`;
-  const folder = await compile({ 'clients.ts': program }, { libraries: ['@types/node', 'ioredis', 'redis'] });
-  assert.deepEqual(await runNode(folder, 'dist/clients.js'), ['tea', '']);
 });

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { isInstalled } from '../harness/missing.ts';
 import { ROOT } from '../harness/root.ts';
-import { runsInVirtualTime, usesRegistry } from './tiers.ts';
+import { pathOf, runsInVirtualTime, usesRegistry } from './tiers.ts';
 
 export interface FileResult {
-  /** The path of the source below test/. */
+  /** The name of the file, as in tiers.ts. */
   readonly file: string;
   readonly passed: number;
   readonly failed: number;
@@ -50,7 +50,7 @@ function takeCpuSeconds(): number {
 export async function runFile(file: string, options: FileOptions): Promise<FileResult> {
   const { prefix, variables, timeoutSeconds, isLive } = options;
   const began = performance.now();
-  const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
+  const compiled = join(ROOT, 'dist', pathOf(file).replace(/\.ts$/, '.js'));
   const node = runsInVirtualTime(file) ? FAST_NODE : process.execPath;
   const [command, ...args] = [...prefix, node, '--test-reporter=spec', compiled];
   // With extra certificates, each of thousands of processes would spend 0.1 s on loading them when it starts.

@@ -1,5 +1,6 @@
 /**
- * Says which test files a run has. A name in this file is a test file or a folder of test/. Each file is in one tier:
+ * Says which test files a run has. A name in this file is a test file or a folder of test/, or one of the
+ * Redis engine with its whole path. Each file is in one tier:
  *
  * - `quick` files run in `npm test`. They need neither root nor tools, and no real timer decides their result.
  *   The exception is e2e/lost-leader, which has a real cluster.
@@ -14,16 +15,24 @@ import { type Rotation, SHARES } from '../harness/rotation.ts';
 
 type Tier = 'quick' | 'regular' | 'long';
 
+const WORKSPACE_TESTS = 'packages/redis/test';
+const filesIn = (folder: string): string[] => readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' });
+
 /** The sources are listed, so that the compiled leftover of a deleted test never runs. */
-export const ALL_FILES: readonly string[] = readdirSync(join(ROOT, 'test'), { recursive: true, encoding: 'utf8' })
+export const ALL_FILES: readonly string[] = [
+  ...filesIn('test'),
+  ...filesIn(WORKSPACE_TESTS).map((name) => join(WORKSPACE_TESTS, name)),
+]
   .filter((name) => name.endsWith('.test.ts'))
   .sort();
+
+/** Returns the path of a test file from the root of the checkout. */
+export const pathOf = (file: string): string => (file.startsWith(WORKSPACE_TESTS) ? file : join('test', file));
 
 const QUICK = [
   'apps/kv/freeze',
   'apps/kv/machine',
   'apps/logs',
-  'apps/redis',
   'apps/resp',
   'apps/testing/from-schema',
   'apps/typed/client',
@@ -104,6 +113,7 @@ const QUICK = [
   'ops/operator/index-jump',
   'ops/operator/overview',
   'ops/operator/report',
+  'packages/redis/test/unit',
   'runner',
   'sim/checks',
   'sim/kept-seeds',
@@ -160,9 +170,9 @@ const LONG: Readonly<Record<string, number>> = {
   'platforms/traced': 8,
   // Other people's programs and test suites.
   'apps/testing/runners': 35,
-  'e2e/engine/applications': 15,
-  'e2e/engine/differential': 35,
-  'e2e/engine/sentinel-clients/clients': 20,
+  'packages/redis/test/e2e/applications': 15,
+  'packages/redis/test/e2e/differential': 35,
+  'packages/redis/test/e2e/sentinel-clients/clients': 20,
   'e2e/streams/conformance': 35,
   'embed/process-managers': 45,
   // Guides, examples and manifests that are followed from beginning to end.
@@ -197,6 +207,7 @@ const START_ORDER = [
   'native',
   'sim',
   'e2e',
+  'packages',
   'shortage',
   'cli',
   'embed',
@@ -240,7 +251,13 @@ export const startOrderOf = (file: string): number =>
 
 const IN_VIRTUAL_TIME = ['model', 'sim', 'transcripts'];
 const ON_DISKS_IN_MEMORY = ['native/exhaustive', 'native/mutants', 'native/native', 'native/sanitizers'];
-const USING_THE_REGISTRY = ['e2e/install', 'e2e/package-managers', 'e2e/upgrade', 'platforms/traced'];
+const USING_THE_REGISTRY = [
+  'e2e/install',
+  'e2e/package-managers',
+  'e2e/upgrade',
+  'packages/redis/test/e2e/install',
+  'platforms/traced',
+];
 
 export const runsInVirtualTime = (file: string): boolean => isAmong(IN_VIRTUAL_TIME, file);
 

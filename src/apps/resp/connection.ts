@@ -7,21 +7,26 @@
  */
 import type { Socket } from 'node:net';
 
-type Parser<Reply> = (take: (reply: Reply) => void, failed: (error: Error) => void) => (bytes: Buffer) => void;
+/** Returns a function to call with each chunk that a server sends. That function calls `take` for each complete reply. */
+export type RespParser<Reply> = (
+  take: (reply: Reply) => void,
+  failed: (error: Error) => void,
+) => (bytes: Buffer) => void;
 /**
  * Creates the error with which `RespConnection.send` rejects if the server answers any of its commands with an error.
  * `reply` is the first error reply, and `position` is its position among the replies of that call.
  */
-type Refusal = (reply: Error, position: number) => Error;
+export type RespRefusal = (reply: Error, position: number) => Error;
 
 interface Call<Reply> {
   readonly count: number;
   readonly replies: Reply[];
-  readonly refusal: Refusal;
+  readonly refusal: RespRefusal;
   resolve(replies: Reply[]): void;
   reject(error: Error): void;
 }
 
+/** A connection to a server that speaks RESP. It pipelines requests, and never reconnects. */
 export class RespConnection<Reply> {
   readonly #socket: Socket;
   readonly #calls: Call<Reply>[] = [];
@@ -29,7 +34,7 @@ export class RespConnection<Reply> {
   #failure: Error | null = null;
 
   /** `lost` creates the error for calls that are unanswered when the connection ends. */
-  constructor(socket: Socket, parser: Parser<Reply>, lost: (why: string) => Error) {
+  constructor(socket: Socket, parser: RespParser<Reply>, lost: (why: string) => Error) {
     this.#socket = socket;
     this.#lost = lost;
     const failed = ({ message }: Error): void => this.close(lost(message));
@@ -39,7 +44,7 @@ export class RespConnection<Reply> {
   }
 
   /** Sends `count` encoded commands, and resolves with their replies. All requests of one tick go out in one write. */
-  send(requests: Uint8Array, count: number, refusal: Refusal): Promise<Reply[]> {
+  send(requests: Uint8Array, count: number, refusal: RespRefusal): Promise<Reply[]> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (this.#socket.writableCorked === 0) {
       this.#socket.cork();

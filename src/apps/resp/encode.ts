@@ -3,16 +3,25 @@
  * because keys and values may contain any bytes.
  */
 
+/** The reply `OK`. */
 export const OK = '+OK\r\n';
+/** The reply for a missing value. */
 export const NIL = '$-1\r\n';
+/** The reply for a missing array. */
 export const NIL_ARRAY = '*-1\r\n';
+/** An array without elements. */
 export const EMPTY_ARRAY = '*0\r\n';
 
+/** Encodes a status reply, which must have no line break. */
 export const status = (text: string): string => `+${text}\r\n`;
+/** Encodes a whole number. */
 export const integer = (value: number | bigint): string => `:${value}\r\n`;
+/** Encodes a string, which may hold any bytes. */
 export const bulk = (value: string): string => `$${value.length}\r\n${value}\r\n`;
+/** Encodes a string, or `NIL` for undefined. */
 export const bulkOrNil = (value: string | undefined): string => (value === undefined ? NIL : bulk(value));
 
+/** Encodes an array whose elements are already encoded. */
 export const array = (replies: readonly string[]): string => `*${replies.length}\r\n${replies.join('')}`;
 
 /**
@@ -29,6 +38,7 @@ const MAX_ERROR_CHARACTERS = 512;
 /** Encodes an error reply. `text` must start with an error code such as `ERR`. Line breaks become spaces. */
 export const error = (text: string): string => `-${text.slice(0, MAX_ERROR_CHARACTERS).replace(/[\r\n\0]/g, ' ')}\r\n`;
 
+/** The error reply to a command with too few or too many arguments, with the same text as in Redis. */
 export const wrongArity = (name: string): string => error(`ERR wrong number of arguments for '${name}' command`);
 
 /** Error reply to an unknown command, with the same text as in Redis. */

@@ -20,6 +20,7 @@ export class ProtocolError extends Error {}
 
 /** Stands in for a request that exceeded a size limit and was skipped. */
 export class TooLarge {
+  /** Which limit the request has exceeded. */
   readonly reason: string;
 
   constructor(reason: string) {
@@ -27,6 +28,7 @@ export class TooLarge {
   }
 }
 
+/** The name and the arguments of a command, or the reason why the request was skipped. */
 export type Request = readonly Buffer[] | TooLarge;
 
 const CARRIAGE_RETURN = 13;
@@ -45,6 +47,7 @@ const WORD_HEADER_BYTES = 4;
 
 const EMPTY: Buffer = Buffer.alloc(0);
 
+/** Parses the requests of a client that is not trusted. A request may have about 1 MiB. */
 export class RequestParser {
   /** Returns true until the client authenticates. Until then, a request that exceeds BEFORE_AUTH is a ProtocolError. */
   readonly #isUnauthenticated: () => boolean;

@@ -117,6 +117,7 @@ export const DIVERGED_REPLAY: AlarmKind = {
   remedy: 'see docs/operating/state-divergence.md',
 };
 
+/** An engine's server held wrong data, and the worker builds a new server. */
 export const REBUILT_ENGINE: AlarmKind = {
   code: 'rebuilt-engine',
   severity: 'warning',
@@ -124,6 +125,7 @@ export const REBUILT_ENGINE: AlarmKind = {
   remedy: 'see docs/operating/state-divergence.md; the alarm ends after an hour',
 };
 
+/** An engine's server differed from that of the last leader, and had to lead all the same. */
 export const ACCEPTED_DIFFERENCE: AlarmKind = {
   code: 'accepted-difference',
   severity: 'warning',

@@ -150,10 +150,6 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       summary: 'keep the history outside the cluster, and check it',
       commands: async () => (await import('../services/archive/commands.ts')).ARCHIVE_COMMANDS,
     },
-    redis: {
-      summary: 'move data into a cluster with the Redis engine, or out of it',
-      commands: async () => (await import('../services/redis/commands.ts')).REDIS_COMMANDS,
-    },
     certificate: {
       summary: 'make, renew and revoke the certificates of a cluster',
       commands: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,

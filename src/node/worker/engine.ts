@@ -4,7 +4,9 @@
  */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
+import type { Logger } from '../../base/log.ts';
 import type { Index, SnapshotBase, Term } from '../../core/types.ts';
+import type { EngineNetwork } from '../../net/rpc/engine-network.ts';
 import type { ServiceFactory } from './service.ts';
 
 /**
@@ -25,6 +27,38 @@ export interface Engine {
   status(): object;
   /** Starts a server with an empty state. Called again after a server has stopped. If it rejects, the worker fails. */
   start(worker: EngineContext): Promise<EngineServer>;
+}
+
+/**
+ * The default export of a package or module that the flag `--engine` names. It lets the commands `dev`, `node` and `worker`
+ * run an engine that they know nothing about.
+ */
+export interface EnginePackage {
+  /**
+   * The names of the options that give the addresses of the engine's ports; at most two. `dev` fills them in for each of its
+   * workers, and a worker that starts waits until its host has these addresses.
+   */
+  readonly addressOptions: readonly string[];
+  /** Checks the options and opens the ports, once the worker has found its cluster. Reject with BAD_OPTION for a wrong option. */
+  open(setup: EngineSetup): Promise<OpenEngine>;
+}
+
+/** What {@link EnginePackage.open} gets from the command line. */
+export interface EngineSetup {
+  /** The flags `--engine-option NAME=VALUE`, in the order in which they were given. A name may occur several times. */
+  readonly options: readonly (readonly [name: string, value: string])[];
+  /** Opens the engine's ports, and reaches the other workers. */
+  readonly network: EngineNetwork;
+  /** The log output of the worker. */
+  readonly log: Logger;
+}
+
+/** An engine whose ports are open. */
+export interface OpenEngine extends Engine {
+  /** Called before the worker stops. Takes no more requests, and resolves when all that was executed has been answered. */
+  finish(): Promise<void>;
+  /** Called last, also if the worker has failed to start. Closes the ports and their connections. */
+  close(): Promise<void>;
 }
 
 /** The functions with which an engine's server reports to its worker. They may be called without `this`. */

@@ -120,7 +120,7 @@ async function layOut(directory: string, options: ClusterOptions): Promise<Omit<
 export const SMALL_SEGMENTS = { segmentBytes: 16 * 1024 * 1024 } as const;
 
 /** Returns the flags that tell `init` the scribes of a layout, and where their directories go. */
-export const initFlagsOf = ({ directory, scribes }: Omit<Layout, 'clusterId'>): string[] => [
+const initFlagsOf = ({ directory, scribes }: Omit<Layout, 'clusterId'>): string[] => [
   ...['--dir', directory],
   ...scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]),
 ];

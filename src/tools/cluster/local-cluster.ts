@@ -44,8 +44,8 @@ export interface LocalWorker extends LocalServer {
   readonly redis: string;
   /** `host:port` for Durable Streams. The port is opened only if `LocalCluster.hasHttpPorts` is true. */
   readonly http: string;
-  /** `host:port` at which the worker answers like a Redis Sentinel. Set only if the worker runs an engine. */
-  readonly sentinel?: string;
+  /** The addresses that `dev` gives to an engine. */
+  readonly engine?: readonly string[];
 }
 
 export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descriptors' | 'foreground'> {
@@ -64,7 +64,7 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   readonly scribeFlags?: readonly string[];
   readonly workerFlags?: readonly string[];
   /** Further flags for the worker with this id. */
-  flagsOf?(id: string): readonly string[];
+  flagsOf?(id: string, worker: LocalWorker): readonly string[];
   /** Flags for the Node.js executable: `nodeFlags` for every server, and `workerNodeFlags` for workers only. */
   readonly nodeFlags?: readonly string[];
   readonly workerNodeFlags?: readonly string[];
@@ -139,10 +139,10 @@ export class LocalCluster {
     );
   }
 
-  /** Whether the workers serve Redis clients. They do so with an engine, or if they were given no state machine. */
+  /** Whether the workers serve the key-value store to Redis clients. They do so if they were given nothing else to run. */
   get hasRedisPorts(): boolean {
     const { machine, workerFlags = [] } = this.options;
-    return machine === undefined && (workerFlags.includes('--engine') || !workerFlags.includes('--serve'));
+    return machine === undefined && !workerFlags.includes('--engine') && !workerFlags.includes('--serve');
   }
 
   /** The numbers of the shards that run the state machine. */
@@ -205,9 +205,8 @@ export class LocalCluster {
       ...['worker', '--cluster', this.clusterFile, '--id', id, ...this.#addressFlags(worker)],
       ...this.#machineFlags(worker),
       ...(this.hasHttpPorts ? ['--http', worker.http] : []),
-      ...(worker.sentinel === undefined ? [] : ['--sentinel', worker.sentinel]),
     ];
-    await this.launch(id, [...args, ...workerFlags, ...(flagsOf?.(id) ?? [])], nodeFlags);
+    await this.launch(id, [...args, ...workerFlags, ...(flagsOf?.(id, worker) ?? [])], nodeFlags);
   }
 
   /** The process last started for this scribe or worker. */
@@ -292,15 +291,16 @@ async function statusPageOf({ admin }: LocalServer): Promise<unknown> {
 }
 
 export interface LocalClusterOptions
-  extends Pick<ServerOptions, 'machine' | 'shards' | 'hasLogs' | 'hasAdminPorts' | 'flags' | 'workerFlags'> {
+  extends Pick<
+    ServerOptions,
+    'machine' | 'shards' | 'hasLogs' | 'hasAdminPorts' | 'flags' | 'workerFlags' | 'flagsOf'
+  > {
   readonly directory: string;
   /** Scribes use ports from `basePort` + 1 on, workers from `basePort` + 20 on. Default 7100 for a new cluster. */
   readonly basePort?: number | undefined;
   /** Number of scribes. Default 3 for a new cluster. */
   readonly scribes?: number | undefined;
   readonly workers: number;
-  /** Flags that give every worker a Redis server instead of a state machine. */
-  readonly engineFlags?: readonly string[] | undefined;
   /** Whether scribes may store data on a file system without direct I/O (O_DIRECT). */
   readonly allowBuffered?: boolean;
 }
@@ -331,7 +331,7 @@ export async function startLocalCluster(options: LocalClusterOptions): Promise<L
 
 /** Opens the cluster that the directory holds, or makes a new one. Starts no server. */
 export async function openLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
-  const { directory, engineFlags, workerFlags = [], allowBuffered = false } = options;
+  const { directory, allowBuffered = false } = options;
   const file = await openOrCreate(options);
   const at = (offset: number, position: number): string =>
     `${HOST}:${basePortOf(file) + offset + position * PORT_STEP}`;
@@ -344,16 +344,13 @@ export async function openLocalCluster(options: LocalClusterOptions): Promise<Lo
     redis: at(FIRST_WORKER_PORT + 1, position),
     admin: at(FIRST_WORKER_PORT + 2, position),
     http: at(FIRST_WORKER_PORT + 4, position),
-    ...(engineFlags !== undefined && { sentinel: at(FIRST_WORKER_PORT + 3, position) }),
+    engine: [at(FIRST_WORKER_PORT + 1, position), at(FIRST_WORKER_PORT + 3, position)],
   }));
   const logDirectory = join(directory, 'logs');
   makeDirectory(logDirectory);
-  const flags = {
-    scribeFlags: allowBuffered ? ['--allow-buffered'] : [],
-    workerFlags: [...(engineFlags ?? []), ...workerFlags],
-  };
+  const scribeFlags = allowBuffered ? ['--allow-buffered'] : [];
   const layout = { clusterId: file.clusterId, directory, scribes, workers };
-  return new LocalCluster(layout, { ...options, ...flags, logDirectory, foreground: true });
+  return new LocalCluster(layout, { ...options, scribeFlags, logDirectory, foreground: true });
 }
 
 const basePortOf = (cluster: ClusterFile): number => splitAddress(cluster.scribes[0]!.address).port - 1;

@@ -12,7 +12,7 @@ import { MANUAL } from '../pages.ts';
 export const SOURCES = join(ROOT, 'test', 'manual', 'shell');
 
 /** Matches the words with which a script names a block, such as `block operating/shards 'machines delete'`. */
-export const REFERENCE = /\bblock ([\w/-]+) '([^']+)'/g;
+export const REFERENCE = /\bblock ([\w./-]+) '([^']+)'/g;
 
 /** Returns the shell blocks of a page, such as `operating/shards`. A block in a list loses its indentation. */
 export function blocksOn(page: string): string[] {
@@ -28,10 +28,11 @@ export const blockOn = (page: string, words: string): string =>
     .sort((left, right) => left.length - right.length)
     .find((text) => text.includes(words)) ?? assert.fail(`${page} has no shell block with "${words}"`);
 
-/** The text of each script, by its path, such as `storage/logs.sh`. Every shell script in a subfolder is one. */
+/** The text of each script, by its path, such as `storage/logs.sh`. Every shell script in a subfolder is one, and the Redis engine has one. */
 export const SCRIPTS: ReadonlyMap<string, string> = new Map(
   readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
     .filter((path) => /\/.*\.sh$/.test(path))
     .sort()
+    .concat('../../../packages/redis/test/manual/redis.sh')
     .map((path) => [path, readFileSync(join(SOURCES, path), 'utf8')]),
 );

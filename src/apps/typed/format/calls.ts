@@ -137,7 +137,7 @@ export const CODE_ANNOTATION_BYTES = 2 + CODE_ID_LENGTH;
 export const NO_CODE = '-';
 
 /** The optional fields of a call. */
-export type Annotations = { readonly [Name in AnnotationName]?: string | undefined };
+type Annotations = { readonly [Name in AnnotationName]?: string | undefined };
 
 export interface Call {
   readonly name: string;

@@ -31,7 +31,7 @@ export const MAX_FIRED_PER_ENTRY = 100;
  * The most timers, pending or failed. It is below 2^23, because a `Map` with that many keys may refuse to grow, and
  * workers could disagree on when.
  */
-export const MAX_TIMERS = 8_000_000;
+const MAX_TIMERS = 8_000_000;
 const MAX_DELAY_MILLIS = 100 * 366 * 24 * 3_600_000;
 const MAX_ID_LENGTH = 1024;
 const MAX_MESSAGE_LENGTH = 500;

@@ -29,6 +29,7 @@ import {
 import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { waitForStopSignal } from '../../lifetime.ts';
+import { engineOptionFlags, engineOptions, loadEngine } from '../../options/engine.ts';
 import { machineSettings, readSettings, settingsFileIn } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { formatServed, serveOption } from '../../options/serve.ts';
@@ -36,7 +37,6 @@ import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-opt
 import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';
-import { checkEngineOptions, engineFlags, engineOptions } from '../../services/redis/options.ts';
 import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
@@ -91,18 +91,22 @@ const options = {
   json,
 };
 
+/** Pairs the options in which an engine expects its addresses with the addresses that a worker has for an engine. */
+const enginePorts = (names: readonly string[], addresses: readonly string[] = []) =>
+  addresses.slice(0, names.length).map((address, at) => [names[at]!, address] as const);
+
 /** Returns the processes and addresses of the servers, as `--json` prints them. */
-function describe(cluster: LocalCluster) {
+function describe(cluster: LocalCluster, addressOptions: readonly string[]) {
   const named = (id: string) => ({ id, pid: cluster.process(id).pid });
   return {
     clusterId: cluster.clusterId,
     scribes: cluster.scribes.map(({ id, address, admin, directory: dir }) => ({ ...named(id), address, admin, dir })),
-    workers: cluster.workers.map(({ id, address, redis, http, sentinel, admin }) => ({
+    workers: cluster.workers.map(({ id, address, redis, http, engine, admin }) => ({
       ...named(id),
       client: address,
       resp: cluster.hasRedisPorts ? redis : null,
       http: cluster.hasHttpPorts ? http : null,
-      sentinel,
+      ...(addressOptions.length > 0 && { engine: Object.fromEntries(enginePorts(addressOptions, engine)) }),
       admin,
     })),
   };
@@ -116,7 +120,7 @@ const flag = (name: string, value: number | string | undefined): readonly string
 function printReady(
   { clusterId, scribes, workers }: ReturnType<typeof describe>,
   clusterFile: string,
-  { dir, machine, serve, sentinelName, httpMachine, httpTokens }: Settings<typeof options>,
+  { dir, machine, serve, engine, httpMachine, httpTokens }: Settings<typeof options>,
 ): void {
   print(`cluster ${clusterId} is ready`);
   print(
@@ -141,8 +145,9 @@ function printReady(
     print(`  events: http://${http}/v1/stream/LOG?offset=-1&live=sse`);
   } else if (http)
     print(`\n  curl -X PUT${token} -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
-  const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
-  if (sentinels.length > 0) print(`  Sentinels for the name ${sentinelName}: ${sentinels.join(' ')}`);
+  if (engine !== undefined) print('');
+  for (const name of Object.keys(workers[0]?.engine ?? {}))
+    print(`  ${engine}, ${name}: ${workers.map((worker) => worker.engine?.[name]).join(' ')}`);
   for (const served of serve) print(`  npx scriptorium status --cluster ${clusterFile} --shard ${labelOf(served, 0)}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
   print(`  server logs: ${join(dir, 'logs')}`);
@@ -239,7 +244,7 @@ export const dev = defineCommand({
   options,
   isServer: true,
   async run(settings) {
-    checkEngineOptions(settings);
+    const addressOptions = (await loadEngine(settings))?.addressOptions ?? [];
     const { httpTokens } = settings;
     const { machine, serve, httpMachine } = settings;
     if (serve.some(({ only }) => only !== undefined))
@@ -273,12 +278,14 @@ export const dev = defineCommand({
       workers,
       machine,
       hasLogs,
-      engineFlags: engineFlags(settings),
+      flagsOf: (_id, { engine }) => engineOptionFlags(enginePorts(addressOptions, engine)),
       allowBuffered: buffered,
       flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
       workerFlags: [
         ...flag('--heartbeat-millis', settings.heartbeatMillis),
         ...flag('--machine-settings', ofMachine),
+        ...flag('--engine', settings.engine),
+        ...engineOptionFlags(settings.engineOption),
         ...serve.flatMap((served) => flag('--serve', formatServed(served))),
         ...flag('--http-machine', httpMachine),
         ...flag('--http-tokens', httpTokens),
@@ -298,7 +305,7 @@ export const dev = defineCommand({
       // `stopped` resolves with undefined, so this block is skipped if a stop signal arrives before a worker leads.
       if (shards !== undefined) {
         await cluster.startWorkers(cluster.workers.slice(atOnce));
-        const described = describe(cluster);
+        const described = describe(cluster, addressOptions);
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile, settings);
         for (const [id, { pid, exited }] of cluster.processes)

@@ -10,7 +10,6 @@
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { RespServer } from '../../../apps/kv/server.ts';
-import type { RedisEngine } from '../../../apps/redis/engine.ts';
 import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -26,6 +25,7 @@ import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import { advertisedBy } from '../../../net/rpc/server-options.ts';
 import { openSharedPort } from '../../../net/shared-port.ts';
+import type { EnginePackage, OpenEngine } from '../../../node/worker/engine.ts';
 import type { WorkerNode } from '../../../node/worker/node.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/batch-limits.ts';
 import type { AdminServer } from '../../../ops/admin/admin-server.ts';
@@ -37,17 +37,9 @@ import { type AdminAdapters, type AdminPort, loadAdminPort } from '../../admin-p
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
+import { engineOptions, loadEngine } from '../../options/engine.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
-import {
-  address,
-  badOption,
-  filePath,
-  identifier,
-  integer,
-  jsonText,
-  type Settings,
-  toggle,
-} from '../../options/options.ts';
+import { address, badOption, identifier, integer, jsonText, type Settings, toggle } from '../../options/options.ts';
 import { peerCount } from '../../options/peer-options.ts';
 import { loadServed, serveOption } from '../../options/serve.ts';
 import {
@@ -71,15 +63,11 @@ import {
   transport,
 } from '../../options/shared.ts';
 import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';
-import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../services/redis/options.ts';
 import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
 
 /** The options that the commands `worker` and `node` share. */
 export const workerOptions = {
-  resp: address({ description: 'Address for Redis clients; off by default.' }),
-  redisUsers: filePath({
-    description: "File of Redis users and their passwords, like Redis' aclfile; requires --engine.",
-  }),
+  resp: address({ description: 'Address at which Redis clients reach the key-value store; off by default.' }),
   admin,
   machine: machineOption,
   machineSettings,
@@ -90,9 +78,6 @@ export const workerOptions = {
   }),
   ...httpOptions,
   ...engineOptions,
-  sentinel: address({
-    description: 'Address for clients that ask a Redis Sentinel where the leader is; requires --engine.',
-  }),
   snapshotLogMib: integer({
     description: 'Take a snapshot when the log has grown by this much since the last one; 0: never.',
     defaultValue: 256,
@@ -280,16 +265,8 @@ async function machineIn(settings: Settings<typeof workerOptions>) {
   if (keyValueStore && (machine ?? settings.engine) !== undefined)
     throw badOption('--key-value-store cannot be combined with --machine or --engine: shard 0 has one state machine');
   checkHttpOptions(settings);
-  checkEngineOptions(settings);
-  if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel requires --engine');
-  if (settings.sentinel === undefined && settings.sentinelName !== SENTINEL_NAME)
-    throw badOption('--sentinel-name requires --sentinel');
-  if (settings.engine !== undefined && resp === undefined)
-    throw badOption('--engine requires --resp, the address for Redis clients');
-  if (settings.engine === undefined && settings.redisUsers !== undefined)
-    throw badOption(
-      '--redis-users requires --engine: the key-value store has no users, and admits clients by certificate',
-    );
+  if (resp !== undefined && settings.engine !== undefined)
+    throw badOption('--resp serves the key-value store; an engine takes its address from --engine-option');
   if (settings.machineSettings !== undefined && machine === undefined)
     throw badOption('--machine-settings requires --machine');
   if (settings.serve.length > 0 && machine === undefined && resp === undefined && !keyValueStore) return null;
@@ -339,36 +316,46 @@ function endedOrRefused(ended: Promise<unknown>, machines: ServedMachines, isSto
 }
 
 /**
- * Starts the worker once its cluster has been found. A Redis engine needs the cluster's id, so it is opened only then.
+ * Starts the worker once its cluster has been found. An engine needs the cluster's certificates, so it is opened only then.
  * This class holds on to the engine, because the command must close the engine even if the worker then fails to start.
  */
 class WorkerStarter {
   readonly #settings: WorkerSettings;
   readonly #machine: Awaited<ReturnType<typeof machineIn>>;
+  readonly #enginePackage: EnginePackage | null;
   readonly #log: Logger;
-  #engine: RedisEngine | null = null;
+  #engine: OpenEngine | null = null;
 
-  constructor(settings: WorkerSettings, machine: Awaited<ReturnType<typeof machineIn>>, log: Logger) {
+  constructor(
+    settings: WorkerSettings,
+    machine: Awaited<ReturnType<typeof machineIn>>,
+    enginePackage: EnginePackage | null,
+    log: Logger,
+  ) {
+    this.#enginePackage = enginePackage;
     this.#settings = settings;
     this.#machine = machine;
     this.#log = log;
   }
 
-  /** The Redis engine. Null without `--engine`, or until `start` has opened it. */
-  get engine(): RedisEngine | null {
+  /** The engine. Null without `--engine`, or until `start` has opened it. */
+  get engine(): OpenEngine | null {
     return this.#engine;
   }
 
   async start(place: WorkerPlace): Promise<WorkerNode> {
     const settings = this.#settings;
     const log = this.#log;
-    const { resp, http, admin, sentinel } = settings;
+    const { resp, http, admin, engineOption } = settings;
+    const ofEngine = engineOption.flatMap(([name, value]) =>
+      this.#enginePackage?.addressOptions.includes(name) ? value : [],
+    );
     // If this process is killed, its connections must close immediately, so that the other servers notice (R9). Linux
     // normally frees a dead process's memory, which is slow, before it closes the sockets. holdMemory() starts a helper
     // process that shares the memory. While the helper lives, Linux cannot free the memory, so the sockets close first.
     holdMemory();
-    await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, sentinel], log);
-    this.#engine = await openEngine(settings, place, log);
+    await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, ...ofEngine], log);
+    this.#engine = this.#enginePackage && (await openEngine(this.#enginePackage, settings, place, log));
     return await launchWorker({
       ...place,
       machine: this.#engine ?? this.#machine,
@@ -380,30 +367,25 @@ class WorkerStarter {
   }
 }
 
-/** Opens the Redis engine that `--engine` names. Resolves with null without that flag. */
-async function openEngine(settings: WorkerSettings, place: WorkerPlace, log: Logger): Promise<RedisEngine | null> {
-  const { engine, resp, sentinel } = settings;
-  if (engine === undefined || resp === undefined) return null;
-  const { RedisEngine } = await import('../../../apps/redis/engine.ts');
-  return await RedisEngine.open({
+async function openEngine(
+  engine: EnginePackage,
+  { engineOption }: WorkerSettings,
+  place: WorkerPlace,
+  log: Logger,
+): Promise<OpenEngine> {
+  const { engineNetworkOf } = await import('../../../net/rpc/engine-network.ts');
+  const network = engineNetworkOf({
     clusterId: place.clusterId,
     workerAddress: advertisedBy(place),
-    server: engine,
-    config: settings.engineConfig,
-    users: settings.redisUsers,
-    allowed: settings.engineAllow,
-    timeoutMillis: settings.engineTimeoutMillis,
-    listen: resp,
-    sentinel: sentinel === undefined ? undefined : { listen: sentinel, name: settings.sentinelName },
     security: place.tls,
-    log,
   });
+  return await engine.open({ options: engineOption, network, log });
 }
 
 /** A running worker, with the servers for its other ports. A field is undefined while its port is not open. */
 interface Serving {
   readonly running: Running;
-  readonly engine: RedisEngine | null;
+  readonly engine: OpenEngine | null;
   readonly machines: ServedMachines | undefined;
   readonly resp?: RespServer | undefined;
   readonly http?: StreamsServer | undefined;
@@ -423,11 +405,8 @@ async function openPorts(
   return { ...worker, resp, http, admin };
 }
 
-/**
- * Serves the key-value store at `--resp`. Does nothing with `--engine`, because the engine itself listens at `--resp`.
- */
-async function openRespPort({ resp }: WorkerSettings, { running, engine }: Serving): Promise<RespServer | undefined> {
-  if (resp === undefined || engine !== null) return undefined;
+async function openRespPort({ resp }: WorkerSettings, { running }: Serving): Promise<RespServer | undefined> {
+  if (resp === undefined) return undefined;
   const { startRespServer } = await import('../../../apps/kv/server.ts');
   return await startRespServer({ ...splitAddress(resp), security: running.node.security, worker: running.node });
 }
@@ -493,7 +472,7 @@ export async function runWorker(
   reserveDescriptors(settings.reservedDescriptors ?? null);
   const { archive, startEmptyBeside } = settings;
   await checkArchiveOptions(archiveIn(settings));
-  const starter = new WorkerStarter(settings, await machineIn(settings), log);
+  const starter = new WorkerStarter(settings, await machineIn(settings), await loadEngine(settings), log);
   const machines = await servedMachinesIn(settings, log);
   const adminPort = await loadAdminPort(settings.admin);
   const closeEngine = async (): Promise<void> => await starter.engine?.close();
@@ -513,7 +492,8 @@ export async function runWorker(
       id,
       pid: process.pid,
       client: node.address,
-      resp: (serving.engine ?? serving.resp)?.address ?? null,
+      resp: serving.resp?.address ?? null,
+      ...(serving.engine !== null && { engine: serving.engine.status() }),
       http: serving.http?.address ?? null,
       admin: serving.admin?.address ?? null,
     },

@@ -24,7 +24,7 @@ import { checksumOfRecords } from '../tiers/tail.ts';
 
 const { ascii, bytes, choice, flag, list, nullable, struct, u8, u32, u64, union } = codec;
 
-export const LEDGER = struct({
+const LEDGER = struct({
   index: u64,
   lastDataBlob: u64,
   outOfLineDataBlob: u64,
@@ -41,8 +41,8 @@ export const HEAD = struct({
 });
 export type Head = codec.ValueOf<typeof HEAD>;
 
-export const DATA_BLOB = struct({ id: u64, bytes: u32, hasOutOfLineValues: flag });
-export const PENDING_RECORD = {
+const DATA_BLOB = struct({ id: u64, bytes: u32, hasOutOfLineValues: flag });
+const PENDING_RECORD = {
   index: u64,
   deliveries: u64,
   token: u64,
@@ -50,8 +50,8 @@ export const PENDING_RECORD = {
   dueMillis: u64,
   isRefused: flag,
 };
-export const PRODUCER = { id: ascii(TEXT), epoch: u64, sequence: u64, timeMillis: u64 };
-export const STREAM = struct({
+const PRODUCER = { id: ascii(TEXT), epoch: u64, sequence: u64, timeMillis: u64 };
+const STREAM = struct({
   name: NAME_FIELD,
   id: u64,
   settings: STREAM_SETTINGS,
