@@ -7,9 +7,9 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 export const MEBIBYTE = 1024 * 1024;
 export const SEGMENT_BYTES = 16 * MEBIBYTE;
 
-/** Mounts an empty ext4 file system until the test ends. */
-export function smallDisk(context: TestContext, mebibytes: number): LoopDisk {
-  const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), mebibytes);
+/** Mounts an empty ext4 file system until the test ends. `flags` are for `mkfs.ext4`. */
+export function smallDisk(context: TestContext, mebibytes: number, ...flags: readonly string[]): LoopDisk {
+  const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), mebibytes, ...flags);
   context.after(() => disk.remove());
   return disk;
 }

@@ -2,7 +2,9 @@
  * Tests on real file systems that named logs always have a way out of the scribes' full disks. Segments and data blobs
  * are small, so that a disk is soon full.
  */
+
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { FORMAT, Rig } from '../../src/apps/testing/rig.ts';
@@ -100,6 +102,11 @@ class Servers implements AsyncDisposable {
     context.diagnostic(`resumed after ${first} s; ${Math.round(bytes / MEBIBYTE)} MiB after ${secondsSince(since)} s`);
   }
 
+  /** The size of the data blobs on the first scribe. */
+  get dataBlobBytes(): number {
+    return this.#rig.scribes[0]!.status().dataBlobs.bytes;
+  }
+
   async assertIntact(models: readonly ModelLog[]): Promise<void> {
     for (const model of models) {
       const limit = this.#uncertain.has(model) ? { limit: model.count } : {};
@@ -130,6 +137,25 @@ test('S27: a deleted log gives its space back although every data blob has live 
   );
   await servers.assertIntact([kept]);
 });
+
+test(
+  "S27: compaction goes on while root's reserved blocks are in use, so that freed space does not show",
+  ON_DISK,
+  async (context) => {
+    const { path } = smallDisk(context, 320, '-m', '40');
+    await using servers = await Servers.start([path]);
+    const [deleted, kept] = [new ModelLog('deleted', 9000), new ModelLog('kept', 9000)];
+    await servers.fill(
+      () => (kept.count < deleted.count ? kept : deleted),
+      () => 250_000,
+    );
+    execFileSync('fallocate', ['--length', '110MiB', join(path, 'of-root')]);
+    const fullBytes = servers.dataBlobBytes;
+    await servers.logOf(deleted).delete();
+    await until('the end of compaction', () => servers.dataBlobBytes < 0.65 * fullBytes || undefined, PATIENCE_MILLIS);
+    await servers.assertIntact([kept]);
+  },
+);
 
 /** Deletes or trims logs at random, until at least `share` of their bytes are gone. Resolves with those bytes. */
 async function dropAtRandom(

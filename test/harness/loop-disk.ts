@@ -27,13 +27,12 @@ export class LoopDisk {
     this.path = path;
   }
 
-  /** Creates an image beside `path`, which must not exist, and mounts it at `path`. `inodes` limits the file count. */
-  static create(path: string, mebibytes: number, inodes?: number): LoopDisk {
+  /** Creates an image beside `path`, which must not exist, and mounts it at `path`. `flags` are for `mkfs.ext4`. */
+  static create(path: string, mebibytes: number, ...flags: readonly string[]): LoopDisk {
     const image = `${path}.image`;
     writeFileSync(image, '');
     truncateSync(image, mebibytes * MEBIBYTE);
-    const bounds = inodes === undefined ? [] : ['-N', String(inodes)];
-    shell('mkfs.ext4', '-q', '-O', '^has_journal', ...bounds, image);
+    shell('mkfs.ext4', '-q', '-O', '^has_journal', ...flags, image);
     mkdirSync(path);
     shell('mount', '-o', 'loop', image, path);
     // A scribe's directory begins empty.

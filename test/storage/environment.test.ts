@@ -308,7 +308,7 @@ function takeInodes(disk: LoopDisk): string {
 test('S57: the journal treats a disk without free inodes as full, and continues when inodes are freed', {
   skip: noLoopDisks(),
 }, async (context: TestContext) => {
-  const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), 160, 64);
+  const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), 160, '-N', '64');
   context.after(() => disk.remove());
   const directory = join(disk.path, 'journal');
   await (await freshJournal(directory)).journal.close();

@@ -415,6 +415,9 @@ export class LogStart {
     const { budget, driver } = this.#parts;
     if (budget.reservedBytes < forSnapshot || (isFull && driver.isRefusing)) return forSnapshot;
     const stepBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
+    // A process of root may be using the blocks that ext4 keeps for root. The file system then reports no free space,
+    // whatever compaction frees. Only an attempt shows whether the reserve can get back what compaction has borrowed.
+    if (budget.fileSystemBytes === 0 && !isFull) return Math.min(wanted, budget.reservedBytes + stepBytes);
     const spareBytes = stepBytes * Math.floor((budget.fileSystemBytes - segmentBytes) / stepBytes);
     return Math.min(wanted, budget.reservedBytes + Math.max(0, spareBytes));
   }
