@@ -5,9 +5,10 @@
  */
 
 import { hostname } from 'node:os';
-import { FIRST_FREE_KIND } from './apps/logs/format/kinds.ts';
+import { FIRST_FREE_KIND } from './apps/kinds.ts';
 import type { LogsStatus } from './apps/logs/server/status.ts';
 import type { Receiving } from './apps/typed/deliveries/options.ts';
+import type { TimersStatus } from './apps/typed/timers/status.ts';
 import { docsOfError } from './base/errors.ts';
 import { silentLogger } from './base/log.ts';
 import { ANYTHING, BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
@@ -46,11 +47,20 @@ const DEMAND_FOR_LOGS: Demand = {
   stats: { count: 0, bytes: 0, largest: [], busiest: [] } satisfies LogsStatus,
 };
 
+const NO_TIMERS: TimersStatus = {
+  pending: 0,
+  nextMillis: null,
+  failed: 0,
+  lastFailure: null,
+  lateMillis: 0,
+  firingError: null,
+};
+
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   queries: { load: async () => (await MODULES.typedServices()).queriesService },
   rollback: { load: async () => (await MODULES.rollback()).rollbackService, onDemand: {} },
   expiry: { load: async () => (await MODULES.typedServices()).expiryService, onDemand: {} },
-  timers: { load: async () => (await MODULES.typedServices()).timersService, onDemand: {} },
+  timers: { load: async () => (await MODULES.typedServices()).timersService, onDemand: { stats: NO_TIMERS } },
   commands: { load: async () => (await MODULES.commands()).commandsService },
   telemetry: { load: async () => (await MODULES.telemetry()).telemetryService },
 };

@@ -14,11 +14,16 @@ COPY --from=build /build/package.json ./
 COPY --from=build /build/node_modules node_modules
 COPY --from=build /build/build/Release/scriptorium.node build/Release/
 COPY --from=build /build/dist/src dist/src
+# The Redis engine. An image that uses it must add a Redis server.
+COPY --from=build /build/packages/redis/package.json packages/redis/
+COPY --from=build /build/packages/redis/dist packages/redis/dist
 # `scriptorium explain` prints from the reference.
 COPY --from=build /build/docs/reference docs/reference
 # A new Docker volume takes the owner of the directory on which it is mounted.
 RUN chmod +x dist/src/cli/main.js \
   && ln -s /opt/scriptorium/dist/src/cli/main.js /usr/local/bin/scriptorium \
+  && ln -s /opt/scriptorium node_modules/scriptorium \
+  && ln -s /opt/scriptorium/packages/redis/dist/main.js /usr/local/bin/scriptorium-redis \
   && install -d -o 1000 -g 1000 /var/lib/scriptorium
 USER 1000:1000
 WORKDIR /home/node

@@ -73,7 +73,8 @@ const CASES = [
     name: 'scriptorium/service loads no library, no server and no native addon',
     args: importing('scriptorium/service'),
     prints: /gauge/,
-    unwanted: /node_modules|\/src\/node\/|\/addon\//,
+    // portable.js is what stands in for the addon in JavaScript.
+    unwanted: /node_modules|\/src\/node\/|\/addon\/(?!portable\.js)/,
   },
   {
     name: 'scriptorium/journal loads no network code, and no library but node-gyp-build',

@@ -118,6 +118,11 @@ describe('usage', () => {
       /^--peers or --cluster is required/,
     ],
     [
+      'an address for the engine of `dev`',
+      ['dev', '--engine', 'scriptorium-redis', '--engine-option', 'listen=a:1'],
+      /chooses this address/,
+    ],
+    [
       'an option without its engine',
       ['worker', '--id', 'w', '--engine-option', 'users=f'],
       /^--engine-option requires --engine/,

@@ -5,6 +5,7 @@
  * that they name. An example gets only what it uses. Most servers are shared, because starting one is slow. An example
  * that needs something else, such as a server of its own that it may stop, has a row in `SPECIAL`.
  */
+
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -32,6 +33,7 @@ import * as service from '../../src/service.ts';
 import * as testing from '../../src/testing.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { linkDependencies, linkPackage } from '../cli/document-programs.ts';
+import { succeedHere } from '../cli/in-process.ts';
 import { LONG_DEADLINE } from '../embed/node/rig.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
@@ -412,6 +414,13 @@ const SPECIAL: Readonly<Record<string, Special>> = {
     async before() {
       mkdirSync('data');
       await writeClusterFile('data/cluster.json', (await counting()).rig.file);
+    },
+  },
+  'read-backup.ts readBackup': {
+    async before() {
+      const { rig, worker } = await counting();
+      await worker.takeSnapshot();
+      await succeedHere('snapshot', 'export', '--peers', rig.contacts.scribes.join(), '--out', 'monday');
     },
   },
   'roll-back.ts planRollback': MIGRATED,

@@ -6,6 +6,7 @@
  * An import from a running Redis server copies all keys, and then follows the changes. It ends with a cut-over: the
  * source stops accepting writes, the last changes are copied, and the clients can move to the cluster.
  */
+import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
 import { Command, CommanderError } from 'commander';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError, systemClock } from 'scriptorium/service';
@@ -118,6 +119,7 @@ async function runExport(
 
 const program = new Command('scriptorium-redis')
   .description('Moves data into a Scriptorium cluster with the Redis engine, or out of it.')
+  .version(createRequire(import.meta.url)('../package.json').version)
   .exitOverride();
 program
   .command('import')

@@ -45,10 +45,16 @@ const RULES: ReadonlyMap<string, Rule> = new Map([
   ['sentinel-name', ['a name of letters, digits, dots and dashes', (value) => /^[\w.-]{1,64}$/.test(value)]],
 ]);
 
+/** Version 0.3.0 read its options from such variables. Ignoring one could start the engine without its users or its limits. */
+const OLD_VARIABLE = /^SCRIPTORIUM_(NODE|WORKER)_(REDIS_USERS|ENGINE_(CONFIG|ALLOW|TIMEOUT_MILLIS)|SENTINEL(_NAME)?)$/;
+
 export const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
 /** Throws BAD_OPTION for an unknown name or a wrong value. Only `allow` adds up; of any other option, the last value counts. */
-export function readOptions(given: EngineSetup['options']): RedisOptions {
+export function readOptions(given: EngineSetup['options'], environment = process.env): RedisOptions {
+  const old = Object.keys(environment).find((name) => OLD_VARIABLE.test(name));
+  if (old !== undefined)
+    throw badOption(`the variable ${old} is no longer read; unset it, and give its value with --engine-option`);
   for (const [name, value] of given) {
     const rule = RULES.get(name);
     if (rule === undefined)

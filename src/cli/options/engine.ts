@@ -6,24 +6,21 @@ import { pathToFileURL } from 'node:url';
 import type { EnginePackage } from '../../node/worker/engine.ts';
 import { badOption, type Option, refuse, type Settings, text } from './options.ts';
 
-type EngineOption = readonly [name: string, value: string];
+const checked = (given: unknown): string =>
+  typeof given === 'string' && /^[\w-]+=./s.test(given) ? given : refuse(given, 'NAME=VALUE');
 
-function parseEngineOption(given: unknown): EngineOption {
-  const [, name, value] = (typeof given === 'string' && /^([\w-]+)=(.+)$/s.exec(given)) || [];
-  return name === undefined || value === undefined ? refuse(given, 'NAME=VALUE') : [name, value];
-}
-
-const engineOption: Option<readonly EngineOption[]> = {
+const engineOption: Option<readonly string[]> = {
   kind: 'list',
   placeholder: 'name=value',
-  description: "An option for --engine, which the engine's own manual explains; repeat for each option.",
+  description:
+    "An option for --engine, which the engine's own manual explains; repeat the flag, or separate options with semicolons.",
   defaultValue: [],
   // An environment variable cannot be repeated, so a semicolon separates options too.
   parse: (given) =>
     [given]
       .flat()
       .flatMap((one) => (typeof one === 'string' ? one.split(';') : [one]))
-      .map(parseEngineOption),
+      .map(checked),
 };
 
 export const engineOptions = {
@@ -34,8 +31,9 @@ export const engineOptions = {
   engineOption,
 };
 
-export const engineOptionFlags = (options: readonly EngineOption[]): string[] =>
-  options.flatMap(([name, value]) => ['--engine-option', `${name}=${value}`]);
+/** Splits each value of `--engine-option` into its name and its value. */
+export const pairsIn = (options: readonly string[]): (readonly [name: string, value: string])[] =>
+  options.map((text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)]);
 
 /** Finds a file, a package of the current project, or a package that is installed beside this one. */
 function locate(name: string): string | null {

@@ -196,6 +196,11 @@ export class SupervisedService {
   missedReport(why: string): void {
     this.#report = null;
     this.#awaitsReport = false;
+    // The missed report may have been the first one for a dormant service. Only a start also ends the fault.
+    if (this.#isDormant) {
+      this.#isDormant = false;
+      this.#parts.needed();
+    }
     this.#restart("the state machine's report", why);
   }
 

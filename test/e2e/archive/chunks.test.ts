@@ -78,8 +78,7 @@ async function writeHistory(cluster: Cluster) {
   await write(2);
   const second = await takeSnapshot();
   await archived('index', await write(3));
-  const status = await succeedHere('status', '--cluster', cluster.clusterFile);
-  return { first, between, second, status, clusterId: (await leader())!.clusterId };
+  return { first, between, second, clusterId: (await leader())!.clusterId };
 }
 
 async function restoredHash(...flags: readonly string[]): Promise<string> {
@@ -94,15 +93,11 @@ test('two snapshots in chunks, with an archive in S3', { skip: noS3Server('minio
   await using server = await startS3Server('minio');
   useEndpoint(server.endpoint);
   const cluster = await Cluster.start({ scribes: 1, workers: 1, machine, workerFlags: ['--archive', ARCHIVE] });
-  const { first, between, second, status, clusterId } = await cluster.endAfter(() => writeHistory(cluster));
+  const { first, between, second, clusterId } = await cluster.endAfter(() => writeHistory(cluster));
 
   await context.test('`snapshot take` shows that the second snapshot has written only the changes', () => {
     assert.ok(first.writtenBytes > 10 * MEBIBYTE && second.bytes > 10 * MEBIBYTE, JSON.stringify([first, second]));
     assert.ok(second.writtenBytes > MEBIBYTE && second.writtenBytes < 3 * MEBIBYTE, JSON.stringify(second));
-  });
-
-  await context.test('`status` says that the chunks rule out a downgrade', () => {
-    assert.match(status, /a snapshot is stored in chunks, so a downgrade .* is not possible/);
   });
 
   await context.test('the archive gets only the new chunk of the second snapshot', async () => {

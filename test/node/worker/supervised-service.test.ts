@@ -299,6 +299,13 @@ test('a dormant service is loaded at its first report, and holds up no other que
   assert.deepEqual([service.isDormant, seen], [false, { loads: 1, reports: ['second'] }]);
 });
 
+test('a dormant service starts after a missed report, which may have been its first', async () => {
+  const { service, pass, read } = dormant();
+  service.missedReport('it throws');
+  await pass(1000);
+  assert.deepEqual([service.isDormant, await read()], [false, BYTE]);
+});
+
 test('a query waits for the start of its dormant service, but not for a service that cannot be loaded', async () => {
   const { service, pass, read, fault } = dormant(1);
   assert.deepEqual([service.mustStartFor(BYTE), service.mustStartFor(OTHER)], [true, false]);

@@ -26,3 +26,10 @@ for (const [given, message] of [
 ] as const)
   test(`the options "${given.join(' ')}" are refused`, () =>
     assert.throws(() => read(...given), { code: 'BAD_OPTION', message }));
+
+test('a variable of version 0.3.0 is refused, so that the engine does not start without its users', () => {
+  assert.throws(
+    () => readOptions([['listen', 'a:1']], { SCRIPTORIUM_NODE_REDIS_USERS: 'acl' }),
+    /REDIS_USERS is no longer read/,
+  );
+});

@@ -60,10 +60,13 @@ export class Instance {
     return this.#machine.digest?.();
   }
 
-  /** The statistics of the state machine's timers. Undefined unless it is a typed machine. */
+  get #isTyped(): boolean {
+    return this.#machine.requiredServices?.includes('timers') === true;
+  }
+
+  /** The statistics of the state machine's timers. Undefined until a typed machine has set a timer. */
   get #timers(): TimerTable['stats'] | undefined {
-    if (this.#machine.requiredServices?.includes('timers') !== true) return undefined;
-    return this.#machine.report?.().timers as TimerTable['stats'];
+    return this.#isTyped ? (this.#machine.report?.().timers as TimerTable['stats'] | undefined) : undefined;
   }
 
   /** Runs one step. Throws a `Misuse` if the state machine breaks a rule of determinism, or if a timer fails. */
@@ -72,10 +75,10 @@ export class Instance {
     // `refusalCount` counts calls that are forbidden as nondeterministic, such as reading the host's clock.
     const refusals = refusalCount();
     const unstorable = UnstorableValue.count;
-    const failedTimers = this.#timers?.failed;
+    const failedTimers = this.#timers?.failed ?? 0;
     const seen = this.#run(step);
     const timers = this.#timers;
-    const ofTimer = timers?.failed === failedTimers ? '' : `the timer ${timers?.lastFailure}`;
+    const ofTimer = (timers?.failed ?? 0) === failedTimers ? '' : `the timer ${timers?.lastFailure}`;
     const errors = [ofTimer, seen.outcome?.ending === 'failed' ? seen.outcome.text : ''].filter(Boolean).join('; ');
     if (refusalCount() > refusals)
       throw new Misuse(
@@ -112,13 +115,13 @@ export class Instance {
     if (step.kind === 'query') return this.#call(step.bytes, (bytes) => machine.read(bytes));
     if (step.kind === 'advance') {
       this.#nowMillis += step.millis;
-      if (this.#timers !== undefined) machine.apply(Uint8Array.of(FIRE_TIMERS), entryAt(step.index));
+      if (this.#isTyped) machine.apply(Uint8Array.of(FIRE_TIMERS), entryAt(step.index));
     }
     return { outcome: null, answer: '' };
   }
 
   #call(bytes: Uint8Array, call: (bytes: Uint8Array) => Uint8Array | undefined): Omit<Observation, 'digest'> {
-    return observe(this.#timers !== undefined, () => call(new Uint8Array(bytes)));
+    return observe(this.#isTyped, () => call(new Uint8Array(bytes)));
   }
 }
 

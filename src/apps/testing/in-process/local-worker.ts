@@ -42,10 +42,10 @@ const MAX_SETTLING_ROUNDS = 32;
 
 /** The parts of `TypedMachine.report` that this file reads. */
 interface Reports {
-  readonly expiry: number | null;
+  readonly expiry: number | undefined;
   readonly logs: unknown;
   readonly queries: boolean;
-  readonly timers: TimersReport;
+  readonly timers: TimersReport | undefined;
 }
 
 /** Whether a command or query is for the typed runtime. The others are for the named logs, and run no user's code. */
@@ -100,7 +100,7 @@ export class LocalWorker {
   }
 
   get pendingTimers(): number {
-    return this.#reports.timers.pending;
+    return this.#reports.timers?.pending ?? 0;
   }
 
   copyState(): unknown {
@@ -122,7 +122,7 @@ export class LocalWorker {
   /** Drops the states from before migrations whose time is over, as the leader's service `expiry` does. */
   async expireKeptStates(): Promise<void> {
     const nextMillis = this.#reports.expiry;
-    if (nextMillis !== null && nextMillis <= this.#clock.nowMillis)
+    if (nextMillis !== undefined && nextMillis <= this.#clock.nowMillis)
       await this.#propose(Uint8Array.of(TYPED_COMMAND.expire));
   }
 

@@ -35,7 +35,7 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
-import { FIRST_FREE_KIND } from '../../logs/format/kinds.ts';
+import { FIRST_FREE_KIND } from '../../kinds.ts';
 import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 import type { ShardKey } from './definition.ts';
 import type { Revisions } from './revisions.ts';

@@ -29,7 +29,7 @@ import {
 import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { waitForStopSignal } from '../../lifetime.ts';
-import { engineOptionFlags, engineOptions, loadEngine } from '../../options/engine.ts';
+import { engineOptions, loadEngine, pairsIn } from '../../options/engine.ts';
 import { machineSettings, readSettings, settingsFileIn } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { formatServed, serveOption } from '../../options/serve.ts';
@@ -120,7 +120,7 @@ const flag = (name: string, value: number | string | undefined): readonly string
 function printReady(
   { clusterId, scribes, workers }: ReturnType<typeof describe>,
   clusterFile: string,
-  { dir, machine, serve, engine, httpMachine, httpTokens }: Settings<typeof options>,
+  { dir, machine, serve, httpMachine, httpTokens }: Settings<typeof options>,
 ): void {
   print(`cluster ${clusterId} is ready`);
   print(
@@ -129,10 +129,18 @@ function printReady(
       ...scribes.map((scribe) => [scribe.id, scribe.pid, scribe.address, scribe.admin, scribe.dir]),
     ]),
   );
+  const ofEngine = Object.keys(workers[0]?.engine ?? {});
   print(
     formatTable([
-      ['worker', 'pid', 'clients', 'redis', 'http', 'admin'],
-      ...workers.map(({ id, pid, client, resp, http, admin }) => [id, pid, client, resp ?? '-', http ?? '-', admin]),
+      ['worker', 'pid', 'clients', ...(ofEngine.length > 0 ? ofEngine : ['redis']), 'http', 'admin'],
+      ...workers.map(({ id, pid, client, resp, engine, http, admin }) => [
+        id,
+        pid,
+        client,
+        ...(engine === undefined ? [resp ?? '-'] : Object.values(engine)),
+        http ?? '-',
+        admin,
+      ]),
     ]),
   );
   const redisPort = workers[0]?.resp?.split(':').at(-1);
@@ -145,9 +153,6 @@ function printReady(
     print(`  events: http://${http}/v1/stream/LOG?offset=-1&live=sse`);
   } else if (http)
     print(`\n  curl -X PUT${token} -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
-  if (engine !== undefined) print('');
-  for (const name of Object.keys(workers[0]?.engine ?? {}))
-    print(`  ${engine}, ${name}: ${workers.map((worker) => worker.engine?.[name]).join(' ')}`);
   for (const served of serve) print(`  npx scriptorium status --cluster ${clusterFile} --shard ${labelOf(served, 0)}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
   print(`  server logs: ${join(dir, 'logs')}`);
@@ -245,6 +250,11 @@ export const dev = defineCommand({
   isServer: true,
   async run(settings) {
     const addressOptions = (await loadEngine(settings))?.addressOptions ?? [];
+    const [taken] = pairsIn(settings.engineOption).find(([name]) => addressOptions.includes(name)) ?? [];
+    if (taken !== undefined)
+      throw badOption(
+        `--engine-option ${taken}: \`dev\` chooses this address for each worker; use --base-port to move it`,
+      );
     const { httpTokens } = settings;
     const { machine, serve, httpMachine } = settings;
     if (serve.some(({ only }) => only !== undefined))
@@ -278,14 +288,15 @@ export const dev = defineCommand({
       workers,
       machine,
       hasLogs,
-      flagsOf: (_id, { engine }) => engineOptionFlags(enginePorts(addressOptions, engine)),
+      flagsOf: (_id, { engine }) =>
+        enginePorts(addressOptions, engine).flatMap((pair) => flag('--engine-option', pair.join('='))),
       allowBuffered: buffered,
       flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
       workerFlags: [
         ...flag('--heartbeat-millis', settings.heartbeatMillis),
         ...flag('--machine-settings', ofMachine),
         ...flag('--engine', settings.engine),
-        ...engineOptionFlags(settings.engineOption),
+        ...settings.engineOption.flatMap((option) => flag('--engine-option', option)),
         ...serve.flatMap((served) => flag('--serve', formatServed(served))),
         ...flag('--http-machine', httpMachine),
         ...flag('--http-tokens', httpTokens),

@@ -37,7 +37,7 @@ import { type AdminAdapters, type AdminPort, loadAdminPort } from '../../admin-p
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
-import { engineOptions, loadEngine } from '../../options/engine.ts';
+import { engineOptions, loadEngine, pairsIn } from '../../options/engine.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { address, badOption, identifier, integer, jsonText, type Settings, toggle } from '../../options/options.ts';
 import { peerCount } from '../../options/peer-options.ts';
@@ -347,7 +347,7 @@ class WorkerStarter {
     const settings = this.#settings;
     const log = this.#log;
     const { resp, http, admin, engineOption } = settings;
-    const ofEngine = engineOption.flatMap(([name, value]) =>
+    const ofEngine = pairsIn(engineOption).flatMap(([name, value]) =>
       this.#enginePackage?.addressOptions.includes(name) ? value : [],
     );
     // If this process is killed, its connections must close immediately, so that the other servers notice (R9). Linux
@@ -379,7 +379,7 @@ async function openEngine(
     workerAddress: advertisedBy(place),
     security: place.tls,
   });
-  return await engine.open({ options: engineOption, network, log });
+  return await engine.open({ options: pairsIn(engineOption), network, log });
 }
 
 /** A running worker, with the servers for its other ports. A field is undefined while its port is not open. */
