@@ -223,7 +223,7 @@ test('without further calls, the machine asks for `expire` commands until all ke
   const start = running.nowMillis;
   const steps: [number, number][] = [];
   for (;;) {
-    const nextMillis = running.machine.report!().expiry as number | null;
+    const nextMillis = (running.machine.report!().expiry ?? null) as number | null;
     if (nextMillis === null) break;
     running.nowMillis = Math.max(running.nowMillis, nextMillis);
     running.apply(EXPIRE);

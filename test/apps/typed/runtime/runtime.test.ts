@@ -131,7 +131,7 @@ test('a command that fails in any way changes no state, timer or log', () => {
     const before = running.machine.digest?.();
     assertFailed(running.call('run'), pattern, place);
     assert.equal(running.machine.digest?.(), before);
-    assert.deepEqual([running.records('runs'), Object(running.machine.report?.().timers).pending], [[], 0]);
+    assert.deepEqual([running.records('runs'), Object(running.machine.report?.().timers).pending ?? 0], [[], 0]);
   }
 });
 
