@@ -122,7 +122,7 @@ describe('the npm package', () => {
     execFileSync(process.execPath, [join(ROOT, 'scripts', 'sbom.mjs'), file], { stdio: 'pipe' });
     const { metadata, components } = JSON.parse(readFileSync(file, 'utf8'));
     const locked = Object.entries<{ version: string; dev?: true }>(JSON.parse(read('package-lock.json')).packages)
-      .filter(([, { dev }]) => !dev)
+      .filter(([path, { dev }]) => !dev && !/^(packages\/|node_modules\/scriptorium-redis)/.test(path))
       .map(([path, { version }]) => `${path.split('node_modules/').at(-1) || manifest.name}@${version}`);
     const listed = [metadata.component, ...components].map(({ name, version }) => `${name}@${version}`);
     assert.deepEqual(new Set(listed), new Set(locked));

@@ -40,11 +40,20 @@ describe('setup', { timeout: 120_000 }, () => {
 
   before(() => {
     copy = mkdtempSync(join(tmpdir(), 'scriptorium-setup-'));
-    const files = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.run.json'];
+    const files = [
+      'package.json',
+      'package-lock.json',
+      'tsconfig.json',
+      'tsconfig.run.json',
+      'packages/redis/package.json',
+      'packages/redis/tsconfig.json',
+    ];
     for (const name of ['scripts', 'native', 'src/ops/web/browser', 'binding.gyp', ...files])
       cpSync(join(ROOT, name), join(copy, name), { recursive: true });
     // One small source is enough, because these tests check when a step runs and not what it produces.
-    writeFileSync(join(copy, 'src', 'index.ts'), 'export const answer: number = 42;\n');
+    mkdirSync(join(copy, 'packages/redis/src'));
+    for (const name of ['src/index.ts', 'packages/redis/src/main.ts'])
+      writeFileSync(join(copy, name), 'export const answer: number = 42;\n');
     symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
   });
   after(() => rmSync(copy, { recursive: true, force: true }));

@@ -55,7 +55,8 @@ const KEY_PAGE = { keys: 10_000, bytesOfKey: 128 } as const;
 
 /** The encoded reply to most writes. It is reused, because encoding it each time would cost as much as the write. */
 const OK_BYTES = Buffer.from(resp.OK);
-const USE_ENGINE = 'for all of Redis, start a cluster with --engine scriptorium-redis';
+/** This text is part of replicated answers, so it cannot change. The flag's own error names the package of the engine. */
+const USE_ENGINE = 'for all of Redis, start a cluster with --engine redis-server';
 const REPLY_TOO_LARGE = resp.error('ERR the transaction was executed, but its reply is too large to be sent');
 
 type Words = readonly string[];

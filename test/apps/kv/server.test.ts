@@ -162,9 +162,9 @@ test('a transaction is one log entry if it is executed, and has no effect if it 
 /** The lines that one connection sends, and their replies. `|` stands for CRLF, and `…` for omitted text. */
 const SESSIONS: readonly (readonly [lines: string, replies: string])[] = [
   ['HELLO 4', '-NOPROTO unsupported protocol version|'],
-  ['HELLO 3 AUTH default x|AUTH x|GET a', '-ERR …--engine|-ERR …--engine scriptorium-redis|$-1|'],
+  ['HELLO 3 AUTH default x|AUTH x|GET a', '-ERR …--engine|-ERR …--engine redis-server|$-1|'],
   ['ECHO hi|ECHO|CONFIG GET maxmemory', "$2|hi|-ERR wrong number of arguments for 'echo' command|*0|"],
-  ['SELECT 1', "-ERR unknown command 'SELECT': …--engine scriptorium-redis|"],
+  ['SELECT 1', "-ERR unknown command 'SELECT': …--engine redis-server|"],
   ['DEL a|GET a|HELLO 3|GETDEL a|CONFIG GET save|HELLO 2|GET a', ':0|$-1|%5|…|_|%1|$4|save|$0||*10|…|$-1|'],
   ['HELLO 3|MULTI|GET a|SET a $-1|GET a|EXEC', '%5|…|+OK|+QUEUED|+QUEUED|+QUEUED|*3|_|+OK|$3|$-1|'],
   ['INCR a|MULTI|INCR a|EXEC|MULTI|EXEC|EXEC', ':1|+OK|+QUEUED|*1|:2|+OK|*0|-ERR EXEC without MULTI|'],
