@@ -153,7 +153,7 @@ export class JournalStore implements LogStore {
   readonly sizes: LogSizes;
   /** The space that commands must leave free in the journal. retention/log-start.ts sets it. */
   headroomBytes = 0;
-  /** The value of `sizes.position` at which commands must wait for the quota. retention/log-start.ts sets it. */
+  /** The value of `sizes.position` at which commands must wait for space. retention/log-start.ts sets it. */
   quotaPosition = Number.POSITIVE_INFINITY;
   /** The `quotaPosition` at the start of the latest grant, which is where the fast path stops. */
   grantedQuotaPosition = Number.POSITIVE_INFINITY;

@@ -192,7 +192,8 @@ export class ScribeLog implements HostedLog {
     const state = this.#driver.stopped ? 'failed' : membershipState;
     const isSettled = this.settledVoters.some((voter) => voter.storageUuid === this.#host.identity.storageUuid);
     const { whyFenced } = this.#stalls;
-    const condition = { state, noSpace, isSettled, needsLeader: needsLeader || whyFenced !== null } as const;
+    const isFull = noSpace || this.#logStart.waitsForReserve;
+    const condition = { state, noSpace: isFull, isSettled, needsLeader: needsLeader || whyFenced !== null } as const;
     const why = this.#readiness.whyNot(condition, following, systemClock.now());
     return why === NO_LEADER_HEARD ? (whyFenced ?? why) : why;
   }
@@ -250,7 +251,8 @@ export class ScribeLog implements HostedLog {
       electionTimeoutMillis: this.#timing.electionTimeoutMinMillis,
       maxLeaseMillis: this.#timing.maxLeaseMillis,
       ...ofHost,
-      ...(!ofHost.noSpace && this.#store.isAtQuota && { noSpace: true, shortage: 'QUOTA' as const }),
+      ...(!ofHost.noSpace &&
+        this.#store.isAtQuota && { noSpace: true, shortage: this.#logStart.waitsForReserve ? 'NO_SPACE' : 'QUOTA' }),
       ...this.#host.shards.status(),
     };
   }

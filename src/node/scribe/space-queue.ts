@@ -26,12 +26,9 @@ export type Verdict = 'whole' | 'unstored' | 'lost';
 
 /** What the queue needs to know about the journal's free space. */
 export interface FreeSpace {
-  /**
-   * The bytes that commands must leave free in the journal, for a new leader's first entry and for membership changes.
-   * retention/log-start.ts raises the value to make commands wait while the next snapshot has no room.
-   */
+  /** The bytes that commands must leave free in the journal, for a new leader's first entry and for membership changes. */
   readonly headroomBytes?: number;
-  /** True while commands must wait, because the shard has reached its quota (retention/quota.ts). */
+  /** True while commands must wait, because the shard has reached its quota, or its next snapshot has no room. */
   readonly isAtQuota?: boolean;
   /**
    * True if the journal has room for `batches` batches with a total size of `bytes`. With 0 batches, true if it has

@@ -163,7 +163,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'smallDisks',
     caughtBy: 'no-way-out',
     seed: 1,
-    patches: [{ file: 'node/scribe/retention/log-start.js', find: 'this.#reserve(disk);', replace: '' }],
+    patches: [{ file: 'node/scribe/retention/log-start.js', find: 'this.#reserve(this.#disk());', replace: '' }],
   },
   {
     name: 'a client forgets which cluster has answered it',

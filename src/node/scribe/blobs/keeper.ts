@@ -180,7 +180,10 @@ export class BlobKeeper {
   /**
    * Returns the data blobs to `rewrite` next, in order to free one kept segment; none if no segment is worth it. A
    * segment is skipped if one of its data blobs is incomplete or damaged: that data blob gets its own file when it is
-   * repaired. A segment whose data blobs all fit on the disk is preferred, because copying only some may free nothing.
+   * repaired. A segment is skipped too unless all its data blobs fit on the disk, because copying only some frees nothing.
+   *
+   * The room for the copies is put into the reserve file. If it were merely left free, other scribes on the same disk
+   * would count on it too. Each could then use a part of it, and none could finish.
    */
   async nextToRewrite(): Promise<readonly number[]> {
     const files = this.#files;
@@ -189,7 +192,9 @@ export class BlobKeeper {
       .filter((ids) => ids.every((id) => files.find(id)?.isWhole));
     if (victims.length === 0) return [];
     const freeBytes = await this.#options.freeBytes();
-    return victims.find((ids) => this.#sizeOf(ids) <= freeBytes) ?? victims[0]!;
+    const next = victims.find((ids) => this.#sizeOf(ids) <= freeBytes) ?? [];
+    const isHeld = this.isReserveInUse || this.#sizeOf(next) <= files.folder.reservedBytes;
+    return isHeld || (await files.folder.reserve(this.#sizeOf(next))) ? next : [];
   }
 
   /**
@@ -301,8 +306,7 @@ export class BlobKeeper {
    */
   async #roomForCompaction(): Promise<number> {
     const rewriteBytes = this.#sizeOf(await this.nextToRewrite());
-    const roomBytes = await this.#options.compactionBytes();
-    return rewriteBytes <= (await this.#options.freeBytes()) ? roomBytes - rewriteBytes : roomBytes;
+    return (await this.#options.compactionBytes()) - rewriteBytes;
   }
 
   /** Shrinks the reserve file until the file system has room for `size` more bytes, and then runs `write`. */

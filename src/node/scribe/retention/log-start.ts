@@ -182,8 +182,9 @@ export class LogStart {
    */
   #keptFor: Kept | null = null;
   #isReserving = false;
-  /** True if the last attempt to resize the reserve failed for lack of space. */
+  /** True if the last attempt to reserve the snapshot's room failed for lack of space. */
   #isReserveShort = false;
+  #waitsForReserve = false;
   /** The count of appended bytes (`LogSizes.position`) when `moveUp` last ran. `#plannedMillis` is that run's time. */
   #plannedAt = 0;
   #plannedMillis = 0;
@@ -195,6 +196,12 @@ export class LogStart {
   constructor(parts: LogStartParts) {
     this.#parts = parts;
     this.#segmentBytes = parts.budget.space().segmentBytes;
+    parts.log.headroomBytes = MIN_HEADROOM_SEGMENTS * this.#segmentBytes;
+  }
+
+  /** True while commands wait, because the disk has no room for the next snapshot. The disk then counts as full. */
+  get waitsForReserve(): boolean {
+    return this.#waitsForReserve;
   }
 
   get status(): Pick<ScribeStatus, 'logBytesSinceSnapshot' | 'isShortOfSpace' | 'archivedIndex' | 'quota'> {
@@ -286,8 +293,8 @@ export class LogStart {
     if (this.#parts.budget.hasQuota) driver.collectProgress();
     this.#plannedAt = log.sizes.position;
     this.#plannedMillis = this.#parts.clock.now();
+    this.#reserve(this.#disk());
     const disk = this.#disk();
-    this.#reserve(disk);
     const quota = this.#quota(disk);
     this.#enforce(quota, disk);
     const before = this.#facts(disk, quota);
@@ -326,7 +333,8 @@ export class LogStart {
   /** Tells the log how far commands may lengthen it, and raises an alarm if the shard has reached its quota. */
   #enforce(quota: Quota | null, disk: DiskFacts): void {
     const { log, driver, alarms, budget } = this.#parts;
-    log.quotaPosition = log.sizes.position + (quota?.roomBytes ?? Number.POSITIVE_INFINITY);
+    const roomBytes = this.#waitsForReserve ? 0 : (quota?.roomBytes ?? Number.POSITIVE_INFINITY);
+    log.quotaPosition = log.sizes.position + roomBytes;
     this.#wasAtQuota = log.isAtQuota;
     // Any event ends the grant, and the next grant has the new quota.
     if (this.#isGrantTooLarge) driver.step({ kind: 'tick' });
@@ -378,19 +386,15 @@ export class LogStart {
     return false;
   }
 
-  /**
-   * Resizes the reserve. While the disk has no room for the snapshot's part of the reserve, this makes commands wait:
-   * it raises the journal's headroom, which commands must leave free, to two segments.
-   */
+  /** Resizes the reserve. While the disk has no room for the snapshot's part of the reserve, commands must wait. */
   #reserve(disk: DiskFacts): void {
-    const { log, store, budget, blobs } = this.#parts;
+    const { store, budget, blobs } = this.#parts;
     const minBytes = MIN_HEADROOM_SEGMENTS * disk.segmentBytes;
     const awaitsSnapshot = store.unverified.length === 0 && isWorthSnapshot(disk);
     // A disk may have dozens of idle shards, so only shard 0 has a reserve before its log is worth a snapshot.
     const forSnapshot = awaitsSnapshot ? snapshotReserveOf(disk) : budget.shard === 0 ? minBytes : 0;
     budget.neededBytes = (awaitsSnapshot ? nextSnapshotBytesOf(disk) + minBytes : 0) + compactionReserveOf(disk);
-    const waits = this.#isReserveShort && forSnapshot > Math.max(minBytes, budget.reservedBytes);
-    log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
+    this.#waitsForReserve = this.#isReserveShort && forSnapshot > Math.max(minBytes, budget.reservedBytes);
     const wanted = forSnapshot + minBytes * Math.ceil(compactionReserveOf(disk) / minBytes);
     if (budget.fileSystemBytes < wanted - budget.reservedBytes + (disk.dataBlobBytes ?? 0)) budget.giveUpFreeSegments();
     const bytes = this.#attainable(disk, forSnapshot, wanted);
@@ -400,7 +404,9 @@ export class LogStart {
     void budget.reserve(bytes).then((isDone) => {
       assert(this.#isReserving, 'the reserve is resized by one call at a time');
       this.#isReserving = false;
-      this.#isReserveShort = !isDone;
+      const wasShort = this.#isReserveShort;
+      this.#isReserveShort = !isDone && bytes <= forSnapshot;
+      if (this.#isReserveShort !== wasShort) this.moveUp();
       // The measurement runs this method again, which may then add the part for compaction.
       if (budget.reservedBytes === bytes && wanted > forSnapshot) budget.remeasure();
     });
@@ -437,8 +443,10 @@ export class LogStart {
   #disk(fileSystemBytes?: number): DiskFacts {
     const { budget, log, store } = this.#parts;
     const { newest } = store;
+    const space = budget.space(fileSystemBytes);
     return {
-      ...budget.space(fileSystemBytes),
+      ...space,
+      isFull: space.isFull || this.#waitsForReserve,
       snapshotBytes: (newest?.bytes ?? 0) + (newest?.chunked?.indexBytes ?? 0),
       logBytes: log.sizes.after(newest?.id.index ?? 0),
       dataBlobBytes: this.#parts.blobs().keeper.wantedBytes,
