@@ -72,10 +72,7 @@ async function start(build: URL, subject: Subject): Promise<LogService & { ready
   const { root, cluster, ports } = subject.plain;
   await startScribe(build, subject.plain, 0);
   const place = { workerId: 'w', host: HOST, port: ports.at(-1), ...tlsOf(root, 'w') };
-  const { writeClusterFile } = await load(build, 'src/ops/operator/files/cluster-file.js');
-  const clusterFile = join(root, 'worker-cluster.json');
-  await writeClusterFile(clusterFile, cluster);
-  return startWorker(clusterFile, { ...place, ...NO_SNAPSHOTS, machine });
+  return startWorker({ peers: cluster.scribes.map(({ address }) => address) }, { ...place, ...NO_SNAPSHOTS, machine });
 }
 
 /** Runs in a measured process. Answers each round with the processor time of one call, in microseconds. */

@@ -66,9 +66,10 @@ async function measureLimits({ scribes, directory, clusterId }: Cluster): Promis
   return { disk, link: (await measureLinks([address], { clusterId }))[address]!.bytesPerSecond };
 }
 
-/** Makes the blank scribe `id` a voter. Resolves with its rate and the writers' rate, in bytes per second. */
+/** Restarts the scribe `id` on a blank disk, and waits until it votes. Resolves with its rate and the writers' rate, in bytes per second. */
 async function join(cluster: Cluster, id: string, kind: Kind, written: { readonly bytes: number }) {
-  const { address } = cluster.scribes.find((scribe) => scribe.id === id)!;
+  await cluster.process(id).killHard();
+  cluster.eraseVolume(id);
   const statusWhen = (what: string, holds: (status: ScribeStatus) => boolean) =>
     until(`${id} ${what}`, () => cluster.scribeStatus(id).then((it) => (it && holds(it) ? it : undefined)));
   const measure = async () => {
@@ -79,8 +80,7 @@ async function join(cluster: Cluster, id: string, kind: Kind, written: { readonl
     const seconds = (performance.now() - since) / 1000;
     return { seconds, rate: kind.held(status) / seconds, writersRate: (written.bytes - before) / seconds };
   };
-  const add = ['members', 'add', '--non-voter', address, '--cluster', cluster.clusterFile];
-  return (await Promise.all([measure(), mustRun(add)]))[0];
+  return (await Promise.all([measure(), cluster.startScribe(id)]))[0];
 }
 
 async function measureKind(name: string, kind: Kind, cluster: Cluster): Promise<void> {
@@ -96,9 +96,8 @@ async function measureKind(name: string, kind: Kind, cluster: Cluster): Promise<
   if (name !== 'log') await mustRun(['snapshot', 'take', '--compact', '--cluster', cluster.clusterFile]);
   let idleLimit = 0;
   for (const id of ['idle', 'loaded']) {
-    await cluster.startNonVoter(id);
     let isWriting = id === 'loaded';
-    const measure = async () => ({ ...(await measureLimits(cluster)), ...(await join(cluster, id, kind, written)) });
+    const measure = async () => ({ ...(await measureLimits(cluster)), ...(await join(cluster, 'c', kind, written)) });
     const [{ disk, link, seconds, rate, writersRate }] = await Promise.all([
       measure().finally(() => (isWriting = false)),
       writeWhile(write, written, () => isWriting),
@@ -109,8 +108,6 @@ async function measureKind(name: string, kind: Kind, cluster: Cluster): Promise<
     const load = `, ${(rate / idleLimit).toFixed(2)} × the idle limit, with writers at ${shown(writersRate)}`;
     console.log(`    ${shown(rate)} for ${seconds.toFixed(1)} s${id === 'loaded' ? load : ''}`);
     if (ratio < MIN_RATIO) process.exitCode = 1;
-    await mustRun(['members', 'remove', '--id', id, '--cluster', cluster.clusterFile]);
-    await cluster.forgetScribe(id);
   }
 }
 

@@ -29,9 +29,9 @@ const FAULTS = {
 /** Starts a cluster whose scribe c has a small disk of its own, and injects the named fault into this scribe. */
 async function prepare(name: keyof typeof FAULTS) {
   const workerFlags = ['--snapshot-log-mib', String(BOUND_MEBIBYTES)];
-  const cluster = await Cluster.create({ workers: 2, format: SMALL_SEGMENTS, workerFlags });
+  const cluster = await Cluster.create({ workers: 2, settings: SMALL_SEGMENTS, workerFlags });
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), 128);
-  await cluster.formatIn('c', join(disk.path, 'c'));
+  cluster.moveTo('c', join(disk.path, 'c'));
   await cluster.startAll();
   const client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
   await client.ready({ deadlineMillis: 30_000 });

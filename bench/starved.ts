@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -72,7 +72,6 @@ async function bench(starved: Starved): Promise<BenchRun> {
     const disks: LazyDisk[] = [];
     try {
       for (const { directory } of cluster.scribes.slice(0, slowDisks)) {
-        renameSync(directory, `${directory}-synced`);
         disks.push(await LazyDisk.mount(directory, `${directory}-synced`));
       }
       await cluster.startAll();
@@ -108,7 +107,7 @@ async function bench(starved: Starved): Promise<BenchRun> {
 
 const LARGER = ['--block-size', '8192'];
 /** Only the cases that starve a disk depend on the number of scribes. */
-const ONE_SCRIBE = { scribes: 1, format: SMALL_SEGMENTS };
+const ONE_SCRIBE = { scribes: 1, settings: SMALL_SEGMENTS };
 
 const CASES: Readonly<Record<string, Starved>> = {
   'one-slow-disk': { slowDisks: 1 },

@@ -11,7 +11,7 @@ import type { Receiving } from './apps/typed/deliveries/options.ts';
 import type { TimersStatus } from './apps/typed/timers/status.ts';
 import { docsOfError } from './base/errors.ts';
 import { silentLogger } from './base/log.ts';
-import { ANYTHING, BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
+import { ANYTHING, BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, TEXT } from './base/options.ts';
 import { lazily } from './base/shortage.ts';
 import { MAX_ID_LENGTH, MAX_SCRIBES } from './core/limits.ts';
 import { addressOf } from './net/address.ts';
@@ -201,8 +201,7 @@ export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' 
   /**
    * The name by which operators know the worker: letters, digits, `.`, `_`, `-`. With `tls`, it must match the name in
    * the certificate.
-   * @defaultValue the name of this host and the port, such as `web-1-7120`; with `peers` and `tls`, the name in the
-   * certificate
+   * @defaultValue the name of this host and the port, such as `web-1-7120`; with `tls`, the name in the certificate
    */
   readonly workerId?: string;
   /**
@@ -211,16 +210,12 @@ export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' 
    */
   readonly host?: string;
   /**
-   * With `peers`: the ids of earlier clusters whose data `archive` holds, to confirm a new, empty cluster.
+   * The ids of earlier clusters whose data `archive` holds, to confirm a new, empty cluster.
    * @defaultValue none
    */
   readonly startEmptyBeside?: readonly string[];
 }
 
-const CLUSTER = rule(
-  '{ peers, secret }, or the path of a cluster file',
-  (value) => TEXT.accepts(value) || OBJECT.accepts(value),
-);
 const checkPeers = optionsCheck<ClusterPeers>({
   peers: WORKER_RULES.scribes,
   secret: ANYTHING,
@@ -284,26 +279,21 @@ const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
  * so it can run your own `services` or an engine. If you need neither, prefer `startNode`, which has its own thread and
  * also forms the cluster.
  *
- * Resolves when the state machine is loaded and the port is listening. With `peers`, it first waits until the scribes
+ * Resolves when the state machine is loaded and the port is listening. It first waits until the scribes
  * have formed their cluster, and tells `logger` what it waits for. Use the worker's `ready` to wait for a leader. A
  * call that is made before the worker is ready waits, up to its deadline.
- * @param cluster - The peers and their secret, or the path of a cluster file, which is read once.
+ * @param cluster - The peers and their secret.
  * @example
  *   const machine = { module: new URL('./seats.js', import.meta.url) };
  *   await startWorker({ peers: ['127.0.0.1:7101'] }, { port: 7120, machine });
- * @throws BAD_OPTION (also if the file is unreadable or malformed), BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
+ * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
  * NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
  */
-export async function startWorker(cluster: string | ClusterPeers, options: StartWorkerOptions): Promise<WorkerNode> {
-  checkArgument('cluster', cluster, CLUSTER);
+export async function startWorker(cluster: ClusterPeers, options: StartWorkerOptions): Promise<WorkerNode> {
+  checkArgument('cluster', cluster, { ...OBJECT, expected: '{ peers, secret }' });
   checkArgument('options', options, OBJECT);
   const hostName = hostname()
     .replaceAll(/[^\w.-]/g, '')
     .slice(0, MAX_HOST_CHARACTERS);
-  const defaultId = `${hostName}-${options.port}`;
-  if (typeof cluster !== 'string') return await startAmong(cluster, options, defaultId);
-  const { contactsOf, readClusterFile } = await import('./ops/operator/files/cluster-file.ts');
-  const file = await readClusterFile(cluster);
-  const { workerId = defaultId, host = '127.0.0.1' } = options;
-  return await launchForProgram({ ...options, workerId, host, clusterId: file.clusterId, scribes: contactsOf(file) });
+  return await startAmong(cluster, options, `${hostName}-${options.port}`);
 }

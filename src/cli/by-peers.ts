@@ -1,7 +1,7 @@
 /**
- * Starts the servers of a process that was given `--peers`. Such a process needs no cluster file: it finds or forms its
- * cluster from the addresses of the peers. The work is done in embed/by-peers.ts; this file adds the handling of
- * signals, and answers health probes while the process waits for its peers.
+ * Starts the servers of the commands `scribe`, `worker` and `node`, which find or form their cluster from the addresses
+ * of the peers. The work is done in embed/by-peers.ts; this file adds the handling of signals, and answers health probes
+ * while the process waits for its peers.
  */
 
 import { existsSync } from 'node:fs';
@@ -80,6 +80,11 @@ export async function startByPeers(
   if (await orStop(withProbes(adminPort, servers, hasStarted), stop)) return { servers, ended };
   await serve(ended, stop);
   return null;
+}
+
+/** Throws BAD_OPTION unless a separate scribe or worker has its peers. Only a node can be a cluster by itself. */
+export function requirePeers({ peers }: Pick<Given, 'peers'>): void {
+  if (peers.length === 0) throw badOption('--peers is needed: give the addresses of all scribes');
 }
 
 /** Returns the folder `tls` in a scribe's directory, if that folder has certificates. */

@@ -23,6 +23,8 @@ export function waitForStopSignal(): Promise<void> {
     process.on('SIGTERM', stop);
     process.on('SIGINT', child ? () => {} : stop);
     process.once('disconnect', resolve);
+    // The listener would keep the process alive, even after its start has failed.
+    process.channel?.unref();
   });
 }
 
@@ -45,7 +47,7 @@ export function announce(fields: Readonly<Record<string, unknown>>, json: boolea
 
 /**
  * Waits for a stop signal, or for `failed` to resolve, and then calls `stop`. If `failed` resolved with an error,
- * rejects with that error. Also closes the IPC channel to the parent, which would otherwise keep this process alive.
+ * rejects with that error. Also closes the IPC channel, which tells a parent that this process is exiting.
  */
 export async function serve(failed: Promise<unknown>, stop: () => Promise<void>): Promise<void> {
   const failure = await Promise.race([waitForStopSignal(), failed]);

@@ -43,7 +43,6 @@ import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peerAt, peersAt } from '../ops/bootstrap/peers.ts';
 import { type Formatted, form, type LocalVolume, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
-import { checkDirectory } from './check-directory.ts';
 import type { ServedMachines } from './machines/served-machines.ts';
 
 /** The default port of a worker that runs without a scribe and was given no address. */
@@ -89,6 +88,10 @@ export interface WorkerPlace extends Place {
 export interface ScribeRole extends Volume {
   /** A spare is not among the peers, and does not ask to join. It waits until the leader or an operator adds it. */
   readonly isSpare?: boolean;
+  /** True if the scribe's transport must open the port itself, as uWebSockets.js must. A node's scribe cannot. */
+  readonly wantsOwnPort?: boolean;
+  /** Rejects if this build must not open the directory. It changes nothing. */
+  check(): Promise<void>;
   start(place: ScribePlace): Promise<ScribeNode>;
 }
 
@@ -427,10 +430,11 @@ export class Servers {
   }
 
   async #startScribe(role: ScribeRole, given: Peer | undefined): Promise<void> {
-    await checkDirectory(role.directory);
+    await role.check();
     const at = listenOf(this.#plan, given?.address ?? '127.0.0.1:0');
-    this.#port ??= await openSharedPort(at);
-    const listen = { ...at, port: this.#port.port, share: this.#port.scribe };
+    const hasOwnPort = role.wantsOwnPort === true && this.#plan.worker === null && at.port !== 0;
+    if (!hasOwnPort) this.#port ??= await openSharedPort(at);
+    const listen = { ...at, port: this.#port?.port ?? at.port, share: this.#port?.scribe };
     const own = given ?? { scribeId: FIRST, address: addressOf(listen.host, listen.port) };
     this.address = own.address;
     await this.#runScribe(role, { ...role, own, listen }, given !== undefined);

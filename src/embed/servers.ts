@@ -1,4 +1,5 @@
 /** Checks the settings of an embedded node, and starts its scribe and its worker. This runs in the node's thread. */
+
 import { resolve } from 'node:path';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -7,7 +8,6 @@ import {
   BOOLEAN,
   checkArgument,
   integer,
-  OBJECT,
   oneOf,
   optionsCheck,
   type Rule,
@@ -19,16 +19,15 @@ import { MAX_SCRIBES } from '../core/limits.ts';
 import { workerTiming } from '../core/timing.ts';
 import { ADDRESS, CLUSTER_ID } from '../net/rpc/option-rules.ts';
 import type { Bundle } from '../node/machine/code.ts';
-import { ScribeNode } from '../node/scribe/node.ts';
 import { WORKER_RULES } from '../node/worker/options.ts';
-import { proposalLimits } from '../node/worker/proposals/batch-limits.ts';
 import type { OptionNames } from '../ops/bootstrap/peers.ts';
 import { ARCHIVE, checkArchiveOptions, launchWorker } from '../start-worker.ts';
-import { DEFAULT_BLOCK_LIMITS, WRITE_BOUNDS, WRITE_RULES } from '../storage/journal-types.ts';
 import { type ScribeRole, Servers, type WorkerRole } from './by-peers.ts';
 import type { ShardWorkerOptions } from './machines/messages.ts';
 import type { ServedMachines } from './machines/served-machines.ts';
 import { afterPredecessor } from './predecessor.ts';
+import { scribeRole } from './scribe-role.ts';
+import { SERVER_OPTION_RULES, settingsFor } from './server-options.ts';
 import type { NodeSettings } from './settings.ts';
 
 export type { NodeSettings, Servers };
@@ -59,30 +58,12 @@ const checkSettings = optionsCheck<NodeSettings>({
   previousSecret: ANYTHING,
   tls: TEXT,
   insecure: BOOLEAN,
-  neverForm: BOOLEAN,
-  segmentBytes: rule(
-    'a multiple of 64 KiB from 16 MiB to 1 GiB',
-    (value) => typeof value === 'number' && value >= 2 ** 24 && value <= 2 ** 30 && value % 2 ** 16 === 0,
-  ),
-  writeMode: WRITE_RULES.writeMode,
-  maxBlockBytes: integer(WRITE_BOUNDS.maxBlockBytes.minimum, WRITE_BOUNDS.maxBlockBytes.maximum),
-  blocksInFlight: integer(WRITE_BOUNDS.blocksInFlight.minimum, WRITE_BOUNDS.blocksInFlight.maximum),
-  lingerMicros: integer(WRITE_BOUNDS.lingerMicros.minimum, WRITE_BOUNDS.lingerMicros.maximum),
   predecessorWaitMillis: integer(0, 600_000),
   roles: arrayOf("['scribe'], ['worker'] or both", oneOf('scribe', 'worker'), 1),
   machine: ANYTHING,
   archive: ARCHIVE,
   startEmptyBeside: arrayOf('an array of cluster ids', CLUSTER_ID),
-  allowBuffered: BOOLEAN,
-  flushing: OBJECT,
-  zone: WORKER_RULES.zone,
-  leaderZone: WORKER_RULES.leaderZone,
-  electionTimeoutMillis: WORKER_RULES.electionTimeoutMillis,
-  leaseMillis: WORKER_RULES.leaseMillis,
-  snapshotLogBytes: WORKER_RULES.snapshotLogBytes,
-  retainLogBytes: WORKER_RULES.retainLogBytes,
-  maxBatchBytes: WORKER_RULES.maxBatchBytes,
-  maxBatchesInFlight: WORKER_RULES.maxBatchesInFlight,
+  ...SERVER_OPTION_RULES,
 });
 
 interface Context {
@@ -102,7 +83,6 @@ interface Context {
 export async function startServers(settings: NodeSettings, context: Context): Promise<Servers> {
   checkSettings(settings);
   workerTiming(settings);
-  proposalLimits(settings);
   checkServerRuntime();
   const { address, listen, peers = [], secret, previousSecret, roles = ['scribe', 'worker'] } = settings;
   if (secret === undefined && previousSecret !== undefined)
@@ -129,53 +109,17 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
   });
 }
 
-function scribeOf(settings: NodeSettings, { log: logger }: Context): ScribeRole {
-  const { directory, allowBuffered = false, zone, electionTimeoutMillis, leaseMillis: maxLeaseMillis = 0 } = settings;
-  checkArgument('directory', directory, TEXT);
-  const volume = { directory: resolve(directory!), allowBuffered };
-  const timing = { maxLeaseMillis, ...(electionTimeoutMillis !== undefined && { electionTimeoutMillis }) };
-  const writing = {
-    writeMode: settings.writeMode ?? 'auto',
-    maxBlockBytes: settings.maxBlockBytes ?? DEFAULT_BLOCK_LIMITS.maxBlockBytes,
-    blocksInFlight: settings.blocksInFlight ?? DEFAULT_BLOCK_LIMITS.blocksInFlight,
-    lingerMicros: settings.lingerMicros ?? 0,
-  };
-  const { neverForm, segmentBytes } = settings;
-  return {
-    ...volume,
-    neverForm,
-    segmentBytes,
-    start: (place) => ScribeNode.start({ ...place, ...volume, ...timing, writing, zone, logger }),
-  };
+function scribeOf(settings: NodeSettings, { log }: Context): ScribeRole {
+  checkArgument('directory', settings.directory, TEXT);
+  return scribeRole(resolve(settings.directory!), settings, log);
 }
 
 function workerOf(settings: NodeSettings, { log: logger, bundle, machinesOf }: Context): WorkerRole {
-  const {
-    directory,
-    allowBuffered,
-    address,
-    listen,
-    peers,
-    peerCount,
-    secret,
-    previousSecret,
-    tls,
-    insecure,
-    neverForm,
-    segmentBytes,
-    writeMode,
-    maxBlockBytes,
-    blocksInFlight,
-    lingerMicros,
-    predecessorWaitMillis,
-    roles,
-    machine,
-    startEmptyBeside = [],
-    ...options
-  } = settings;
+  const { machine, archive, startEmptyBeside = [] } = settings;
+  const options = { ...settingsFor('worker', settings), archive };
   if (machine !== undefined || machinesOf === undefined) checkArgument('machine', machine, WORKER_RULES.machine);
   return {
-    archive: options.archive?.url,
+    archive: archive?.url,
     startEmptyBeside,
     machines: machinesOf?.(options),
     start: (place) => launchWorker({ ...place, ...options, machine: machine ?? null, logger }, bundle && { bundle }),

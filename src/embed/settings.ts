@@ -1,21 +1,29 @@
 /** The options of an embedded node's servers. They are plain data, so that they can be sent to the node's thread. */
+
 import type { MachineOptions } from '../node/machine/host.ts';
+import type { ScribeNodeOptions } from '../node/scribe/options.ts';
 import type { BareWorkerOptions } from '../node/worker/options.ts';
 import type { ArchiveOptions } from '../ops/archive/service/open.ts';
 
 /** Where a node keeps its log, how it finds the others, and what it runs. */
 export interface NodeSettings
   extends Pick<
-    BareWorkerOptions,
-    | 'zone'
-    | 'leaderZone'
-    | 'electionTimeoutMillis'
-    | 'leaseMillis'
-    | 'snapshotLogBytes'
-    | 'retainLogBytes'
-    | 'maxBatchBytes'
-    | 'maxBatchesInFlight'
-  > {
+      BareWorkerOptions,
+      | 'zone'
+      | 'leaderZone'
+      | 'electionTimeoutMillis'
+      | 'heartbeatMillis'
+      | 'leaseMillis'
+      | 'snapshotLogBytes'
+      | 'retainLogBytes'
+      | 'retainLogMillis'
+      | 'maxBatchBytes'
+      | 'maxBatchesInFlight'
+      | 'spares'
+      | 'replaceAfterMillis'
+      | 'transport'
+    >,
+    Pick<ScribeNodeOptions, 'maxUnarchivedBytes' | 'maxLocalBytes'> {
   /**
    * The directory for this node's copy of the log. It is created if it is missing. A node with an empty directory
    * copies the log from its peers before it votes.

@@ -14,10 +14,12 @@ import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
 import { Client, startWorker } from '../../src/index.ts';
 import { NamedLogs } from '../../src/logs.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
+import { certifyCluster } from '../../src/ops/operator/pki/certificates.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { startCluster } from '../harness/cluster.ts';
+import { createCluster } from '../harness/cluster.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { release } from '../node/worker/releases.ts';
 import { runHere, succeedHere } from './in-process.ts';
@@ -119,9 +121,17 @@ test('a node with a secret', async (context) => {
   });
 });
 
-test('a cluster with a cluster file and certificates for its id keeps its data and its ids when it is given peers', async (context) => {
-  const cluster = await startCluster({ workers: 1, tls: true });
+test('a cluster that was formatted in advance, with certificates for its id, runs by peers and keeps its ids', async (context) => {
+  const cluster = await createCluster({ workers: 1 });
   context.after(() => cluster.end());
+  // Version 0.3.0 has made such clusters for `dev` and `fleet up`.
+  const file = await formatCluster(
+    cluster.directory,
+    Object.fromEntries(cluster.scribes.map((it) => [it.id, it.address])),
+  );
+  await certifyCluster(file, cluster.directory, join(cluster.directory, 'ca'));
+  await cluster.certify('worker', 'w1');
+  await cluster.startAll();
   const { address, redis } = cluster.workers[0]!;
   const machines = ['--resp', redis, '--serve', 'news=scriptorium/logs'];
   const client = { workers: [address], tls: cluster.tls! };

@@ -48,8 +48,8 @@ test('every command names a cluster in the same two ways, with the same options'
   const all = Object.keys(clusterOptions);
   const without = (...names: string[]) => all.filter((name) => !names.includes(name));
   const expectedOf = (name: string): readonly string[] => {
-    // A node forms and joins clusters, which a cluster file cannot describe.
-    if (name === 'node') return without('cluster');
+    // A server forms and joins clusters, which a cluster file cannot describe.
+    if (['node', 'scribe', 'worker'].includes(name)) return without('cluster');
     if (name === 'certificate from-secret') return without('cluster', 'tls');
     return all;
   };

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
@@ -19,12 +19,23 @@ describe('directories', () => {
   const folder = temporaryDirectory();
   const cluster = join(folder, 'cluster');
   let port = 0;
-  const format = (directory: string) =>
-    formatCluster(directory, { a: `127.0.0.1:${port}`, b: `127.0.0.1:${port + 1}` });
+  const peers = () => ['--peers', `127.0.0.1:${port},127.0.0.1:${port + 1}`];
+  const scribeAt = (offset: number, id: string) => [
+    ...[
+      'scribe',
+      '--dir',
+      join(cluster, id),
+      '--listen',
+      `127.0.0.1:${port + offset}`,
+      '--advertise',
+      `127.0.0.1:${port + Number(id === 'b')}`,
+    ],
+    ...peers(),
+  ];
 
   before(async () => {
     port = await reservePortBlock();
-    await format(cluster);
+    await formatCluster(cluster, { a: `127.0.0.1:${port}`, b: `127.0.0.1:${port + 1}` });
   });
 
   /** Lists every file below a directory with its modification time and size, to show that nothing was changed. */
@@ -59,12 +70,6 @@ describe('directories', () => {
     assert.deepEqual(contents(folder), before);
   });
 
-  test('a cluster is never formatted over another', async () => {
-    const before = contents(cluster);
-    await assert.rejects(format(cluster), { code: 'NOT_EMPTY' });
-    assert.deepEqual(contents(cluster), before);
-  });
-
   test('a scribe never formats a directory with anything in it', async () => {
     const used = join(folder, 'used');
     mkdirSync(used);
@@ -76,19 +81,9 @@ describe('directories', () => {
     assert.equal(readFileSync(join(used, 'thesis.txt'), 'utf8'), 'two years');
   });
 
-  test('formatting that fails halfway leaves blank directories, so that it can be repeated', async () => {
-    const directory = join(folder, 'half');
-    mkdirSync(join(directory, 'b'), { recursive: true });
-    writeFileSync(join(directory, 'b', 'thesis.txt'), 'two years');
-    await assert.rejects(format(directory), { code: 'NOT_EMPTY' });
-    assert.deepEqual(readdirSync(directory, { recursive: true }).toSorted(), ['a', 'b', join('b', 'thesis.txt')]);
-    rmSync(join(directory, 'b', 'thesis.txt'));
-    await format(directory);
-  });
-
-  test('scribe, inspect and verify exit with 3 on a directory that is not formatted', async () => {
+  test('inspect and verify exit with 3 on a directory that is not formatted', async () => {
     mkdirSync(join(folder, 'empty'));
-    for (const args of [['scribe', '--listen', `127.0.0.1:${port}`], ['inspect'], ['verify']]) {
+    for (const args of [['inspect'], ['verify']]) {
       const { code, stderr } = await scriptorium(...args, '--dir', join(folder, 'empty'));
       assert.equal(code, 3, args[0]);
       assert.match(stderr, /^scriptorium: NOT_FORMATTED: [^\n]*empty[^\n]*\n$/);
@@ -96,7 +91,7 @@ describe('directories', () => {
   });
 
   test('a running scribe holds its directory and its port until SIGTERM stops it', async () => {
-    const scribe = start('scribe', '--dir', join(cluster, 'a'), '--json');
+    const scribe = start(...scribeAt(0, 'a'), '--json');
     try {
       const ready = JSON.parse(await firstLine(scribe));
       assert.deepEqual(ready, {
@@ -107,10 +102,10 @@ describe('directories', () => {
         dir: join(cluster, 'a'),
         admin: null,
       });
-      const second = await scriptorium('scribe', '--dir', join(cluster, 'a'), '--listen', `127.0.0.1:${port + 5}`);
+      const second = await scriptorium(...scribeAt(5, 'a'));
       assert.equal(second.code, 3);
       assert.match(second.stderr, new RegExp(`^scriptorium: LOCKED: [^\\n]*${scribe.pid}[^\\n]*\\n$`));
-      const other = await scriptorium('scribe', '--dir', join(cluster, 'b'), '--listen', `127.0.0.1:${port}`);
+      const other = await scriptorium(...scribeAt(0, 'b'));
       assert.equal(other.code, 4);
       assert.match(other.stderr, /^scriptorium: PORT_IN_USE: [^\n]+\n$/);
       assert.equal(
@@ -131,23 +126,35 @@ describe('directories', () => {
     const taken = createServer();
     await once(taken.listen(0, '127.0.0.1'), 'listening');
     const address = `127.0.0.1:${(taken.address() as AddressInfo).port}`;
+    const running = start(...scribeAt(1, 'b'));
     try {
-      const scribe = await scriptorium('scribe', '--dir', join(cluster, 'a'), '--admin', address);
+      const scribe = await scriptorium(...scribeAt(0, 'a'), '--admin', address);
       assert.equal(scribe.code, 4);
       assert.match(scribe.stderr, /^scriptorium: PORT_IN_USE: [^\n]+\n$/);
-      const file = join(cluster, 'cluster.json');
+      await firstLine(running);
       const listen = `127.0.0.1:${port + 6}`;
       for (const [flag, free] of [
         ['--resp', '--admin'],
         ['--admin', '--resp'],
       ] as const) {
         const more = [flag, address, free, `127.0.0.1:${port + 7}`];
-        const worker = await scriptorium('worker', '--cluster', file, '--id', 'w1', '--listen', listen, ...more);
+        const worker = await scriptorium(
+          'worker',
+          '--peers',
+          `127.0.0.1:${port + 1}`,
+          '--id',
+          'w1',
+          '--listen',
+          listen,
+          ...more,
+        );
         assert.equal(worker.code, 4);
         assert.match(worker.stderr, /^scriptorium: PORT_IN_USE: [^\n]+\n$/);
       }
     } finally {
       taken.close();
+      running.kill('SIGTERM');
+      await once(running, 'close');
     }
   });
 

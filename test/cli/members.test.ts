@@ -22,7 +22,7 @@ import type { LaunchOptions } from '../../src/start-worker.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { assertRefused, snapshot } from '../e2e/refusals.ts';
 import { INCREMENT } from '../e2e/writers.ts';
-import { createRig, startRig } from '../harness/cluster.ts';
+import { createRig } from '../harness/cluster.ts';
 import { runHere, succeedHere } from './in-process.ts';
 import { start } from './program.ts';
 
@@ -204,15 +204,12 @@ test('R26: unsafe changes of the members are refused', async (context) => {
   const { address } = rig.scribes[1]!;
   await site.members('remove', '--id', 's1');
   await site.stop(1);
-  const scribeIn = (directory: string) => ['scribe', '--dir', directory, ...where, '--id', 'x', '--listen', address];
-  await context.test("`scribe --cluster` refuses another scribe's directory, and leaves it unchanged", async () => {
+  await context.test("`scribe --id` refuses another scribe's directory, and leaves it unchanged", async () => {
     const before = snapshot(rig.pathOf('s1'));
-    await assertRefused(scribeIn(rig.pathOf('s1')), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
+    const scribe = ['scribe', '--dir', rig.pathOf('s1'), '--id', 'x', '--peers', address, '--listen', address];
+    await assertRefused(scribe, { exit: 3, code: 'WRONG_IDENTITY', reason: /belongs to scribe s1, not to scribe x/ });
     assert.deepEqual(snapshot(rig.pathOf('s1')), before);
   });
-  await context.test('`scribe --cluster` refuses a directory that holds other files', () =>
-    assertRefused(scribeIn(rig.pathOf('.')), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ }),
-  );
   await site.startScribe(1);
   const add = ['members', 'add', ...where, '--non-voter'];
   await context.test('`members add` refuses a disk that has voted before', () =>
@@ -292,13 +289,11 @@ test('scribes in three zones, with a spare', async (context) => {
   });
 });
 
-// A scribe's disk identifies it, so the configuration learns new addresses with or without a command (N18, R26, R28).
+// A scribe's disk identifies it, so the configuration learns new addresses without a command (N18, R26, R28).
 
 test('scribes that have moved', async (context) => {
   const site = await Site.start(context);
   const { rig } = site;
-  const moved = (places: string, ...flags: readonly string[]) =>
-    site.run('members', 'moved', '--scribe', places, ...flags);
 
   await context.test('N18: are found without a command when one moves, two move, or two swap addresses', async () => {
     for (const move of [
@@ -312,11 +307,6 @@ test('scribes that have moved', async (context) => {
     }
   });
 
-  await context.test('`members moved` updates the cluster file, although the cluster knows the addresses', async () => {
-    await site.succeed('members', 'moved', '--scribe', site.places);
-    await site.succeed('verify');
-  });
-
   await context.test('N18: rejoin the cluster when all of them move at once', async () => {
     const knowsWorkers = (number: number): boolean => existsSync(join(rig.pathOf(`s${number}`), 'workers'));
     await until('the scribes to know the workers', () => [0, 1, 2].every(knowsWorkers) || undefined);
@@ -326,37 +316,19 @@ test('scribes that have moved', async (context) => {
     await site.untilLearned();
   });
 
-  await context.test('N18: are found by a new worker after `members moved`', async () => {
+  await context.test('N18: are found by a new worker that has their new addresses', async () => {
     await site.worker.kill();
     await site.move([0, 1, 2]);
-    const [{ code, stderr }] = await Promise.all([moved(site.places), site.startWorker()]);
-    assert.equal(code, 0, stderr);
+    await site.startWorker({ scribes: rig.scribes.map(({ address }) => address) });
     await site.write();
     await site.untilLearned();
   });
 
-  const formerPort = site.portOf(2);
-  await context.test('`members moved` records an address only when the scribe answers there', async () => {
+  await context.test('N18 R26: a copy of a directory is reported, and does not displace the original', async () => {
     await site.stop(2);
     cpSync(rig.pathOf('s2'), rig.pathOf('copy'), { recursive: true });
-    const address = await rig.addressOf('new place');
-    const early = await moved(`s2=${address}`, '--wait-seconds', '1');
-    assert.equal(early.code, EXIT.environment);
-    assert.match(early.stderr, /waiting up to 1 s/);
     await site.startScribe(2, { port: await rig.portOf('new place') });
-    assert.match((await moved(`s2=${address}`)).stdout, new RegExp(`s2 +voter +${address} +ok`));
     await site.untilLearned();
-  });
-
-  await context.test('N18 R26: `members moved` refuses a scribe of another cluster', async (context) => {
-    const foreign = await startRig(context, { scribes: 3 });
-    await foreign.scribes[2]!.stop();
-    const { address } = await foreign.startScribe(2, { port: formerPort });
-    assert.match((await moved(`s2=${address}`)).stderr, /WRONG_CLUSTER/);
-    await site.untilLearned();
-  });
-
-  await context.test('N18 R26: a copy of a directory is reported, and does not displace the original', async () => {
     const place = { directory: rig.pathOf('copy'), host: '127.0.0.1', port: await rig.portOf('copy') };
     const copy = await ScribeNode.start({ ...place, allowBuffered: true });
     context.after(() => copy.stop());

@@ -6,10 +6,12 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { parseArgs } from 'node:util';
 import { addresses, choice, identifier, integer, scribeList, toggle } from '../../src/cli/options/options.ts';
-import { lease } from '../../src/cli/options/server-options.ts';
+import { flagsOfRoles, serverFlags, serverSettingsIn } from '../../src/cli/options/server-options.ts';
 import { dashed, resolveSettings, variable } from '../../src/cli/options/settings.ts';
 import { MAX_LEASE_MILLIS, MIN_LEASE_MILLIS, workerTiming } from '../../src/core/timing.ts';
+import { flagsFor, SERVER_OPTIONS, type ServerSettings, settingsFor } from '../../src/embed/server-options.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 const options = {
@@ -76,11 +78,48 @@ describe('settings', () => {
   });
 
   test('the lease flag has the same bounds as the lease option of the API', () => {
-    const option = lease('A lease');
-    assert.match(option.description, new RegExp(`at least ${MIN_LEASE_MILLIS}\\. \\(0 to ${MAX_LEASE_MILLIS} `));
+    const option = serverFlags('leaseMillis').leaseMillis!;
+    assert.match(option.description, new RegExp(`at least ${MIN_LEASE_MILLIS}\\..* \\(0 to ${MAX_LEASE_MILLIS} `));
     const { leaseMillis } = workerTiming({ leaseMillis: MAX_LEASE_MILLIS });
     assert.equal(option.parse(`${leaseMillis}`), MAX_LEASE_MILLIS);
     assert.throws(() => option.parse(`${MAX_LEASE_MILLIS + 1}`), /whole number/);
+  });
+
+  test('each option of a server becomes a flag, which gives the same option again', () => {
+    const settings: Required<ServerSettings> = {
+      neverForm: true,
+      segmentBytes: 2 ** 25,
+      allowBuffered: true,
+      writeMode: 'dsync',
+      blocksInFlight: 2,
+      maxBlockBytes: 2 ** 17,
+      lingerMicros: 3,
+      maxUnarchivedBytes: 2 ** 21,
+      maxLocalBytes: 2 ** 22,
+      snapshotLogBytes: 0,
+      retainLogBytes: 2 ** 23,
+      retainLogMillis: 7_200_000,
+      maxBatchBytes: 5000,
+      maxBatchesInFlight: 4,
+      flushing: { flushBytes: 5 },
+      electionTimeoutMillis: 600,
+      heartbeatMillis: 70,
+      leaseMillis: 200,
+      zone: 'east',
+      leaderZone: 'west',
+      spares: ['a:1', 'b:2'],
+      replaceAfterMillis: 8000,
+      transport: 'ws',
+    };
+    for (const [name, { rule }] of Object.entries(SERVER_OPTIONS))
+      assert.ok(rule.accepts(Reflect.get(settings, name)), name);
+    for (const role of ['scribe', 'worker'] as const) {
+      const flags = Object.entries(flagsOfRoles(role));
+      const types = flags.map(([name, { kind }]) => [dashed(name), { type: kind === 'switch' ? 'boolean' : 'string' }]);
+      const { values } = parseArgs({ args: flagsFor(role, settings), options: Object.fromEntries(types) });
+      const parsed = flags.map(([name, flag]) => [name, flag.parse(Reflect.get(values, dashed(name)))]);
+      assert.deepEqual(serverSettingsIn(Object.fromEntries(parsed)), settingsFor(role, settings));
+    }
   });
 
   const refusals: readonly (readonly [string, Parameters<typeof resolve>[0], RegExp])[] = [

@@ -99,7 +99,8 @@ test('the command line serves, shows and changes the shards of a named machine',
   const worker = await launch(
     context,
     'worker',
-    ...cluster,
+    '--peers',
+    peers.join(),
     '--id',
     'w',
     '--listen',
@@ -134,8 +135,10 @@ test('the command line serves, shows and changes the shards of a named machine',
   });
 
   await context.test('a worker with another number of shards exits', async () => {
-    const printed = await fail('worker', '--id', 'x', '--listen', other, ...SLOW_ELECTIONS, ...serve('shards=3'));
-    assert.match(printed, /BAD_OPTION: the machine seats was created with shards: 2/);
+    const flags = ['--peers', peers.join(), '--listen', other, ...SLOW_ELECTIONS, ...serve('shards=3')];
+    const { code, stderr } = await runAnywhere('worker', ...flags);
+    assert.equal(code, 2);
+    assert.match(stderr, /BAD_OPTION: the machine seats was created with shards: 2/);
   });
 
   await context.test('a machine is deleted only with a confirmation', async () => {
@@ -158,7 +161,8 @@ test("a machine that runs only on a worker which lacks shard 0's machine", async
   await launch(
     context,
     'worker',
-    ...cluster,
+    '--peers',
+    node,
     '--id',
     'w',
     '--listen',

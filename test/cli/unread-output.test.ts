@@ -10,7 +10,6 @@ import { LineOutput } from '../../src/base/line-output.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
-import { formatCluster } from '../harness/formatted.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 const { O_RDWR, O_NONBLOCK } = constants;
@@ -41,15 +40,23 @@ async function serveWith(output: 'pipe' | number): Promise<void> {
   const port = await reservePortBlock();
   const directory = join(folder, 'cluster');
   const listen = `127.0.0.1:${port + 20}`;
-  await formatCluster(directory, { a: `127.0.0.1:${port}` });
   const stdio: SpawnOptions['stdio'] = ['ignore', output, output, 'ipc'];
   const serve = async (...args: string[]) => {
     const child = spawn(process.execPath, [PROGRAM, ...args, '--log-level', 'debug'], { stdio, env: environment() });
     await once(child, 'message');
     return child;
   };
-  const scribe = await serve('scribe', '--dir', join(directory, 'a'));
-  const cluster = ['--cluster', join(directory, 'cluster.json')];
+  const cluster = ['--peers', `127.0.0.1:${port}`];
+  const scribe = await serve(
+    'scribe',
+    '--dir',
+    directory,
+    '--listen',
+    cluster[1]!,
+    '--segment-mebibytes',
+    '16',
+    ...cluster,
+  );
   const worker = await serve('worker', ...cluster, '--id', 'w', '--listen', listen, '--machine', machine);
   try {
     await using client = await Client.connect({ workers: [listen] });

@@ -112,11 +112,7 @@ describe('usage', () => {
       /^.*same scribeId, a$/,
     ],
     ['a scribe without a directory', ['scribe'], /^--dir is needed$/],
-    [
-      'a worker without a cluster',
-      ['worker', '--id', 'w', '--listen', '127.0.0.1:1'],
-      /^--peers or --cluster is required/,
-    ],
+    ['a worker without a cluster', ['worker', '--id', 'w', '--listen', '127.0.0.1:1'], /^--peers is needed/],
     [
       'an address for the engine of `dev`',
       ['dev', '--engine', 'scriptorium-redis', '--engine-option', 'listen=a:1'],
@@ -140,7 +136,7 @@ describe('usage', () => {
     ],
     [
       'a worker on port 0',
-      ['worker', '--cluster', 'f', '--id', 'w', '--listen', '127.0.0.1:0'],
+      ['worker', '--peers', '127.0.0.1:2', '--id', 'w', '--listen', '127.0.0.1:0'],
       /^--listen must have a fixed port/,
     ],
     [
@@ -149,7 +145,7 @@ describe('usage', () => {
       /^cannot make (.*)\/deeper: the directory \1 does not exist$/,
     ],
     ['a directory that cannot be created', ['certificate', 'init', '--dir', '/proc/none'], /^cannot make \/proc\/none/],
-    ['members without a subcommand', ['members'], /^members needs one of list, add, remove, replace, moved, quorums$/],
+    ['members without a subcommand', ['members'], /^members needs one of list, add, remove, replace, quorums$/],
     ['a missing argument', ['rollback'], /^rollback needs <to>: .*version.*; for example: scriptorium rollback \d/i],
     ['a misspelt subcommand', ['members', 'lsit'], /^members needs one of .*, not lsit$/],
     [
@@ -169,7 +165,7 @@ describe('usage', () => {
     ],
     [
       'a state machine that is not there',
-      ['worker', '--cluster', 'f', '--id', 'w', '--listen', '127.0.0.1:1', '--machine', 'DIR/none.js'],
+      ['worker', '--peers', '127.0.0.1:2', '--id', 'w', '--listen', '127.0.0.1:1', '--machine', 'DIR/none.js'],
       /^--machine: there is no file .*none\.js$/,
     ],
     [
@@ -248,9 +244,14 @@ describe('usage', () => {
     ],
     ['members remove without an id', ['members', 'remove'], /^--id is needed/],
     [
-      '--join in place of --cluster',
+      '--join in place of --peers',
       ['scribe', '--dir', 'DIR/none', '--join', 'cluster.json'],
-      /^scribe has no --join; use --cluster: /,
+      /^scribe has no --join; use --peers: /,
+    ],
+    [
+      'a server with a cluster file',
+      ['worker', '--cluster', 'cluster.json'],
+      /^worker has no --cluster; use --peers: /,
     ],
     [
       'a repair without a cluster',

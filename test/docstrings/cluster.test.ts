@@ -25,7 +25,7 @@ import * as logs from '../../src/logs.ts';
 import * as machine from '../../src/machine.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { openSharedPort } from '../../src/net/shared-port.ts';
-import { REALM_PREFIX } from '../../src/net/tls/certified-name.ts';
+import { newRealm } from '../../src/net/tls/certified-name.ts';
 import { writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { createAuthorityDirectory } from '../../src/ops/operator/pki/authority.ts';
 import { certify } from '../../src/ops/operator/pki/certificates.ts';
@@ -382,7 +382,7 @@ const SPECIAL: Readonly<Record<string, Special>> = {
   'embed/settings.ts peerCount': {
     addresses: { 'shop.svc:7101': async () => `localhost:${await freePorts(1)}` },
     async before() {
-      const clusterId = REALM_PREFIX.padEnd(32, '1');
+      const clusterId = newRealm();
       const authority = await createAuthorityDirectory('authority', clusterId, false);
       for (const role of ['scribe', 'worker'] as const)
         await certify(authority, join('tls', role), { name: { clusterId, role, id: 'a' }, hosts: [], days: 1 });

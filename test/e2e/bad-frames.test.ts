@@ -7,21 +7,19 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { WebSocket } from 'ws';
+import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { MAX_FRAME_BYTES } from '../../src/core/limits.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
-import type { WorkerStatus } from '../../src/net/status/status.ts';
-import { readClusterFile, writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
+import { launchWorker } from '../../src/start-worker.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { encodeHandshake, hello, type LinkRole } from '../../src/wire/handshake.ts';
 import { startCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { temporaryDirectory } from '../harness/temporary.ts';
 
 const SEED = 7_101;
 const FOREIGN_CLUSTER = 'f'.repeat(32);
@@ -123,21 +121,22 @@ describe('a server of a running cluster', () => {
   });
 
   test('reveals no term, leader or log to a worker of another cluster (N06)', async () => {
-    const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-    const [listen = '', admin = ''] = addresses;
-    const file = join(temporaryDirectory(), 'cluster.json');
-    await writeClusterFile(file, { ...(await readClusterFile(cluster.clusterFile)), clusterId: FOREIGN_CLUSTER });
-    const from = ['--cluster', file];
-    const anonymous = await ServerProcess.start(['worker', ...from, '--id', 'x', '--listen', listen, '--admin', admin]);
-    try {
-      const line = await until('a word about the cluster', () => /^.*WRONG_CLUSTER.*$/m.exec(anonymous.output)?.[0]);
-      assert.ok(line.includes(clusterId) && line.includes(FOREIGN_CLUSTER), line);
-      assert.equal((await fetch(`http://${admin}/readyz`)).status, 503);
-      const status = (await (await fetch(`http://${admin}/status`)).json()) as WorkerStatus;
-      assert.deepEqual([status.role, status.term, status.leader, status.tailIndex], ['learner', 0, null, 0]);
-    } finally {
-      await anonymous.killHard();
-    }
+    const logged: string[] = [];
+    const note = (fields: object, message: string): void => void logged.push(`${JSON.stringify(fields)} ${message}`);
+    await using foreigner = await launchWorker({
+      workerId: 'x',
+      clusterId: FOREIGN_CLUSTER,
+      scribes: cluster.peers,
+      host: '127.0.0.1',
+      port: (await freePorts(1))[0]!,
+      machine: KEY_VALUE_STORE,
+      logger: { ...silentLogger, warn: note, error: note },
+    });
+    const line = await until('a word about the cluster', () => logged.find((it) => it.includes('WRONG_CLUSTER')));
+    assert.ok(line.includes(clusterId) && line.includes(FOREIGN_CLUSTER), line);
+    assert.notEqual(foreigner.whyNotReady(), null);
+    const status = foreigner.status();
+    assert.deepEqual([status.role, status.term, status.leader, status.tailIndex], ['learner', 0, null, 0]);
   });
 
   test('still serves in the same term after all the malformed input', async () => {

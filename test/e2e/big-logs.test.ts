@@ -19,7 +19,7 @@ test(
       oldLogBytes: 8 * MIB,
       cluster: {
         scribes: 1,
-        format: SMALL_SEGMENTS,
+        settings: SMALL_SEGMENTS,
         workerFlags: [
           ...['--snapshot-log-mib', `${SNAPSHOT_LOG_BYTES / MIB}`, '--retain-log-mib', '0', '--retain-log-hours', '0'],
           ...['--flushing', JSON.stringify({ flushBytes: 2 * MIB, flushMillis: 2000 })],

@@ -11,7 +11,7 @@ import { pause } from '../../src/base/clock.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Verdict } from '../../src/ops/operator/monitor/check.ts';
-import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { LazyDisk, noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
 import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/server-process.ts';
@@ -82,12 +82,7 @@ class Planted {
     const lazy = await LazyDisk.mount(join(cluster.directory, 'lazy'), join(cluster.directory, 'synced'));
     this.undoing(() => lazy.unmount());
     const parents: Readonly<Record<string, string>> = { a: memory, b: small.path, c: join(cluster.directory, 'lazy') };
-    const format = async (place: (typeof cluster.scribes)[0]): Promise<void> => {
-      const tls = join(place.directory, 'tls');
-      await cluster.formatIn(place.id, join(parents[place.id]!, place.id), { ...SMALL_SEGMENTS, allowBuffered: true });
-      cpSync(tls, join(place.directory, 'tls'), { recursive: true });
-    };
-    await Promise.all(cluster.scribes.map(format));
+    for (const [id, parent] of Object.entries(parents)) cluster.moveTo(id, join(parent, id));
     return { small, lazy };
   }
 
@@ -105,7 +100,14 @@ class Planted {
   }
 
   async worker(id: string, flags: readonly string[], options: ProcessOptions = {}): Promise<ServerProcess> {
-    const args = ['worker', '--cluster', this.cluster.clusterFile, '--id', id, ...flags];
+    const args = [
+      'worker',
+      '--peers',
+      this.cluster.peers.join(),
+      '--tls',
+      join(this.cluster.directory, id, 'tls'),
+      ...flags,
+    ];
     const server = await ServerProcess.start(args, options);
     this.undoing(() => server.killHard());
     return server;
@@ -128,7 +130,7 @@ async function plantTen(planted: Planted): Promise<readonly string[]> {
   const { cluster } = planted;
   const { small, lazy } = await planted.disks();
   const relay = await planted.network();
-  const certificate = ['--days', '1', '--cluster', cluster.clusterFile];
+  const certificate = ['--days', '1', '--dir', cluster.directory];
   await cluster.certify('worker', 'w8');
   await succeedHere('certificate', 'worker', 'w9', ...certificate);
   planted.undoing(() => Promise.all(cluster.scribes.map(({ id }) => cluster.process(id).killHard())));

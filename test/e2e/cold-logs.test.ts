@@ -14,12 +14,11 @@ import { askStatus, isScribe } from '../../src/net/rpc/status-queries.ts';
 import type { WorkerStatus } from '../../src/net/status/status.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { archiveStats } from '../../src/ops/archive/service/status.ts';
-import { readClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
+import { SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
-import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
+import { LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { succeedHere } from '../cli/in-process.ts';
-import { formatCluster } from '../harness/formatted.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { rotation } from '../harness/rotation.ts';
 import { BUCKET, noS3Server, startS3Server, useEndpoint } from '../harness/s3-server.ts';
@@ -72,11 +71,6 @@ class Site {
     this.#layout = { directory, scribes, workers };
   }
 
-  async format(): Promise<void> {
-    const { directory, scribes } = this.#layout;
-    await formatCluster(directory, Object.fromEntries(scribes.map(({ id, address }) => [id, address])));
-  }
-
   init(...flags: string[]): ReturnType<typeof scriptorium> {
     const { directory, scribes } = this.#layout;
     const members = scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
@@ -85,10 +79,9 @@ class Site {
 
   /** Starts the scribes and the first worker. */
   async start(...flags: string[]): Promise<LocalCluster> {
-    const { clusterId } = await readClusterFile(clusterFileIn(this.#layout.directory));
     const workerFlags = [...IN_PROPORTION, ...flags];
-    const options = { machine: 'scriptorium/logs', hasLogs: false, workerFlags };
-    this.cluster = new LocalCluster({ clusterId, ...this.#layout }, options);
+    const options = { machine: 'scriptorium/logs', hasLogs: false, workerFlags, settings: SMALL_SEGMENTS };
+    this.cluster = new LocalCluster({ shape: 'separate', ...this.#layout }, options);
     await this.cluster.startAll(this.cluster.workers.slice(0, 1));
     return this.cluster;
   }
@@ -134,7 +127,6 @@ const settled = ({ clusterId, workers }: LocalCluster, bytes: number): Promise<W
   });
 
 async function fill(site: Site, archive: string): Promise<void> {
-  await site.format();
   const cluster = await site.start('--archive', archive, '--archive-tiering', 'on');
   const seconds = await write(cluster, 1, RECORDS);
   const { dataBlobBytes = 0, coldBytes = 0 } = logsStats(await settled(cluster, TOTAL))?.storage ?? {};

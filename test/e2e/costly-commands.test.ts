@@ -106,7 +106,7 @@ test('M15: a leader refuses commands before its heap is full', async (context) =
     machine: join(import.meta.dirname, '../node/machine/machines/keeper.js'),
   });
   await cluster.endAfter(async () => {
-    await cluster.startScribe('a');
+    await cluster.startAll([]);
     await cluster.startWorker('w1', SMALL_HEAP);
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const numberIn = (answer: Uint8Array): number => Number(Buffer.from(answer).toString());

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { InspectReport } from '../../src/storage/journal-tools.ts';
 import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
+import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { runHere, succeedHere } from '../cli/in-process.ts';
 import { startCluster } from '../harness/cluster.ts';
@@ -44,6 +45,11 @@ describe('a scribe whose directory is wrong or damaged', () => {
   };
   const directoryOf = (id: string): string => join(cluster.directory, id);
 
+  const scribeOf = (id: string): string[] => {
+    const { address } = cluster.scribes.find((scribe) => scribe.id === id)!;
+    return ['scribe', '--dir', directoryOf(id), '--listen', address, '--peers', cluster.peers.join()];
+  };
+
   /** Kills scribe `id`, damages its directory, calls `use`, and restarts the scribe on an undamaged copy. */
   const withDamaged = async (
     id: string,
@@ -62,7 +68,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
   };
 
   before(async () => {
-    cluster = await startCluster({ workers: 1, format: SMALL_SEGMENTS });
+    cluster = await startCluster({ workers: 1, settings: SMALL_SEGMENTS });
     redis = await RedisClient.connect((await cluster.leader()).redis);
     await write(WRITES);
   });
@@ -78,16 +84,16 @@ describe('a scribe whose directory is wrong or damaged', () => {
     };
     await withDamaged('a', replace, async () => {
       const found = snapshot(directoryOf('a'));
-      const reason = /belongs to scribe b, not to scribe a/;
-      await assertRefused(['scribe', '--dir', directoryOf('a')], { exit: 3, code: 'WRONG_IDENTITY', reason });
+      const refusal = (reason: RegExp) => ({ exit: 3, code: 'WRONG_IDENTITY', reason }) as const;
+      await assertRefused([...scribeOf('a'), '--id', 'a'], refusal(/belongs to scribe b, not to scribe a/));
       assert.deepEqual(snapshot(directoryOf('a')), found);
+      await assertRefused(scribeOf('a'), refusal(/holds scribe b, which also runs at /));
       await write(WRITES);
     });
     await caughtUp(cluster, 'a');
   });
 
-  test('refuses the directory of another cluster in its place, naming both (S04)', async () => {
-    let foreign = '';
+  test('does not serve from the directory of another cluster, and names the cluster of its peers (S04)', async () => {
     const address = cluster.scribes[0]!.address;
     await withDamaged(
       'a',
@@ -96,11 +102,15 @@ describe('a scribe whose directory is wrong or damaged', () => {
         const other = join(cluster.directory, 'other');
         await formatCluster(other, { a: address });
         cpSync(join(other, 'a'), directoryOf('a'), { recursive: true });
-        foreign = (await inspect(directoryOf('a'))).identity!.clusterId;
-        const own = (await inspect(`${directoryOf('a')}.kept`)).identity!.clusterId;
-        const reason = new RegExp(`belongs to cluster ${foreign}, not to cluster ${own}`);
-        await assertRefused(['scribe', '--dir', directoryOf('a')], { exit: 3, code: 'WRONG_IDENTITY', reason });
+        const scribe = new ServerProcess(scribeOf('a'), {});
+        const isRefused = assert.rejects(scribe.ready);
+        await until(
+          'the scribe to say why',
+          () => scribe.output.includes(`is in the cluster ${cluster.clusterId}`) || undefined,
+        );
         await write(WRITES);
+        await scribe.stop();
+        await isRefused;
       },
     );
     await caughtUp(cluster, 'a');
@@ -121,7 +131,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
     await withDamaged('b', flip, async () => {
       const found = snapshot(directoryOf('b'));
       const reason = new RegExp(`${position!.file}.*\\b${position!.offset}\\b`);
-      await assertRefused(['scribe', '--dir', directoryOf('b')], { exit: 3, code: 'CORRUPT', reason });
+      await assertRefused(scribeOf('b'), { exit: 3, code: 'CORRUPT', reason });
       assert.deepEqual(snapshot(directoryOf('b')), found);
       await write(WRITES);
     });
@@ -209,7 +219,7 @@ describe('a cluster with bit rot on its disks', () => {
   };
 
   before(async () => {
-    cluster = await startCluster({ workers: 1, format: SMALL_SEGMENTS });
+    cluster = await startCluster({ workers: 1, settings: SMALL_SEGMENTS });
     const redis = await RedisClient.connect((await cluster.leader()).redis);
     const value = 'x'.repeat(VALUE_BYTES);
     for (let key = 0; key < VALUES; key += 1) {

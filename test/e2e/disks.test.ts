@@ -52,21 +52,22 @@ describe('a scribe', () => {
     await cluster.endAfter(async () => {
       await withDisk(cluster, async (disk) => {
         const directory = join(disk.path, 'a');
-        await cluster.formatIn('a', directory);
+        cluster.moveTo('a', directory);
+        await cluster.startScribe('a');
+        await cluster.process('a').stop();
         disk.remountReadOnly();
         const { address } = cluster.scribes[0]!;
-        const scribe = ['scribe', '--dir', directory, '--listen', address];
-        await assertRefused(scribe, { exit: 4, code: 'READ_ONLY', reason: /a\b/ });
-        const another = [
+        const scribeIn = (name: string) => [
           'scribe',
-          '--cluster',
-          cluster.clusterFile,
           '--dir',
-          join(disk.path, 'b'),
+          join(disk.path, name),
           '--listen',
           address,
+          '--peers',
+          address,
         ];
-        await assertRefused(another, { exit: 4, code: 'READ_ONLY', reason: /b\b/ });
+        await assertRefused(scribeIn('a'), { exit: 4, code: 'READ_ONLY', reason: /a\b/ });
+        await assertRefused(scribeIn('b'), { exit: 4, code: 'READ_ONLY', reason: /b\b/ });
       });
     });
   });
@@ -74,19 +75,19 @@ describe('a scribe', () => {
   test('keeps serving reads while its disk is full, and catches up when space is freed (S27)', {
     skip: noLoopDisks(),
   }, async () => {
-    const cluster = await createCluster({ workers: 1, format: SMALL_SEGMENTS });
+    const cluster = await createCluster({ workers: 1, settings: SMALL_SEGMENTS });
     await cluster.endAfter(() => withDisk(cluster, (disk) => fillAndFree(cluster, disk)));
   });
 
   test('can still store a snapshot when the log has filled its disk', { skip: noLoopDisks() }, async () => {
     const workerFlags = ['--snapshot-log-mib', '0'];
-    const cluster = await createCluster({ scribes: 1, workers: 1, format: SMALL_SEGMENTS, workerFlags });
+    const cluster = await createCluster({ scribes: 1, workers: 1, settings: SMALL_SEGMENTS, workerFlags });
     await cluster.endAfter(() => withDisk(cluster, (disk) => fillWithLog(cluster, disk)));
   });
 });
 
 async function fillWithLog(cluster: Cluster, disk: LoopDisk): Promise<void> {
-  await cluster.formatIn('a', join(disk.path, 'a'));
+  cluster.moveTo('a', join(disk.path, 'a'));
   await cluster.startAll();
   await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
   const command = encodeCommand([Buffer.from('set'), Buffer.from('key'), Buffer.alloc(MEBIBYTE / 2)]);
@@ -111,7 +112,7 @@ async function reconnect(redis: RedisClient, worker: { redis: string }): Promise
 }
 
 async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
-  await cluster.formatIn('c', join(disk.path, 'c'));
+  cluster.moveTo('c', join(disk.path, 'c'));
   const ballast = join(disk.path, 'ballast');
   writeFileSync(ballast, Buffer.alloc(BALLAST_MEBIBYTES * MEBIBYTE));
   await cluster.startAll();

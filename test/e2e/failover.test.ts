@@ -50,7 +50,7 @@ describe('three scribes, three workers and eight clients, with TLS', () => {
 const LEASE_MILLIS = 250;
 const LEASES = {
   workerFlags: ['--lease-millis', `${LEASE_MILLIS}`],
-  scribeFlags: ['--max-lease-millis', `${LEASE_MILLIS}`],
+  scribeFlags: ['--lease-millis', `${LEASE_MILLIS}`],
 };
 
 /** Waits for a leader that holds a lease, and returns its id. On a busy machine, the leader may change meanwhile. */
@@ -75,7 +75,7 @@ test('R22 P18: a frozen leader that holds a lease serves no stale read when it r
 
 test('a leader holds no lease when the scribes grant less time than it asks for', async () => {
   await withCluster(
-    { scribes: 1, workers: 1, workerFlags: LEASES.workerFlags, scribeFlags: ['--max-lease-millis', '100'] },
+    { scribes: 1, workers: 1, workerFlags: LEASES.workerFlags, scribeFlags: ['--lease-millis', '100'] },
     async (cluster) => {
       const { id } = await cluster.leader();
       const status = await cluster.workerStatus(id);

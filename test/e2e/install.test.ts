@@ -199,7 +199,7 @@ describe('the package without its optional peer dependencies', () => {
   test('names the package to install when a cluster needs an S3 archive', async (context) => {
     const archive = ['--archive', 's3://bucket'];
     useEndpoint('http://127.0.0.1:1');
-    const options = { scribes: 1, workers: 1, format: SMALL_SEGMENTS, workerFlags: archive };
+    const options = { scribes: 1, workers: 1, settings: SMALL_SEGMENTS, workerFlags: archive };
     await Cluster.with(options, async ({ clusterFile }) => {
       const cluster = ['--cluster', clusterFile];
       const worker = ['worker', ...cluster, '--id', 'light', '--listen', `127.0.0.1:${await reservePortBlock()}`];

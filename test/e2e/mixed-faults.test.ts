@@ -10,6 +10,7 @@ import { rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { freePorts } from '../../src/net/free-ports.ts';
 import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
@@ -39,7 +40,18 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     const { directory, address } = random.pick(cluster.scribes);
     rmSync(join(directory, 'LOCK'), { force: true });
     // The lock file names the owning process. Until the owner has recreated the file, the error cannot name it.
-    const second = ['scribe', '--dir', directory, '--listen', address];
+    const other = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const second = [
+      'scribe',
+      '--dir',
+      directory,
+      '--listen',
+      other,
+      '--advertise',
+      address,
+      '--peers',
+      cluster.peers.join(),
+    ];
     await assertRefused(second, { exit: 3, code: 'LOCKED', reason: /open in (process \d+|another process)/ });
   },
   'disk full': async (cluster, _, disk) => {
@@ -78,10 +90,10 @@ async function injectFaults(cluster: Cluster, disk: LoopDisk, seed: number): Pro
 test('a cluster under mixed faults loses no acknowledged write, and still stops cleanly (P23, P24, O02)', {
   skip: noLoopDisks(),
 }, async () => {
-  const cluster = await createCluster({ workers: 2, format: SMALL_SEGMENTS });
+  const cluster = await createCluster({ workers: 2, settings: SMALL_SEGMENTS });
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), DISK_MEBIBYTES);
   try {
-    await cluster.formatIn('c', join(disk.path, 'c'));
+    cluster.moveTo('c', join(disk.path, 'c'));
     await cluster.startAll();
     await cluster.leader();
     await injectFaults(cluster, disk, rotation.seed);

@@ -27,7 +27,7 @@ const ONE_SCRIBE: ClusterOptions = {
   scribes: 1,
   workers: 1,
   machine: 'scriptorium/logs',
-  format: FORMAT,
+  settings: FORMAT,
   scribeFlags: ['--allow-buffered'],
   workerFlags: ['--flushing', JSON.stringify({ flushBytes: MIB / 4, flushMillis: 500 })],
 };
@@ -204,7 +204,7 @@ test(
       const disk = LoopDisk.create(join(cluster.directory, 'disk'), 128);
       try {
         const directory = join(disk.path, 'a');
-        await cluster.formatIn('a', directory, FORMAT);
+        cluster.moveTo('a', directory);
         await cluster.startAll();
         await using client = await connect(cluster);
         await client.ready(LONG);
@@ -227,7 +227,7 @@ test(
 );
 
 test('a wiped scribe fetches all out-of-line values under load, while every server stays below 512 MiB', (context) =>
-  withCluster({ workers: 1, machine: 'scriptorium/logs', format: FORMAT }, async (cluster) => {
+  withCluster({ workers: 1, machine: 'scriptorium/logs', settings: FORMAT }, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);
     const old = ['w', 'x', 'y', 'z'].map((name) => logs.log(name));
@@ -235,19 +235,12 @@ test('a wiped scribe fetches all out-of-line values under load, while every serv
     const records = 10;
     await Promise.all(old.map((log) => fill([log], records)));
     await succeedHere(...dropLog(cluster));
-    await cluster.process('c').killHard();
-    const { address } = await cluster.startNonVoter('c', 'c');
-    const member = {
-      scribeId: 'c',
-      address,
-      storageUuid: (await until('c', () => cluster.scribeStatus('c'))).storageUuid,
-    };
     let written = 0;
     let isOver = false;
     const write = async (): Promise<void> => {
       while (!isOver && written < 4 * records) await more.append(recordOf(more, ++written));
     };
-    const change = client.changeMembers({ kind: 'replace', scribeId: 'c', member }, { deadlineMillis: 600_000 });
+    const change = cluster.replaceDisk('c');
     await Promise.all([write(), change.finally(() => (isOver = true))]);
     for (const [id, { pid }] of cluster.processes) {
       const peakBytes = 1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]);
@@ -256,7 +249,7 @@ test('a wiped scribe fetches all out-of-line values under load, while every serv
     }
     for (const scribeId of ['a', 'b']) {
       await client.changeMembers({ kind: 'remove', scribeId }, LONG);
-      await cluster.forgetScribe(scribeId);
+      await cluster.process(scribeId).killHard();
     }
     for (const log of [...old, more]) assert.equal(await checkRecords(log), log === more ? written : records);
     context.diagnostic(`${written} MiB were written meanwhile`);

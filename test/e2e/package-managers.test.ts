@@ -124,7 +124,7 @@ for (const manager of rotation.shareOf(MANAGERS, ({ name }) => name))
     });
 
     test('keeps node_modules unchanged when commands run', async () => {
-      await Cluster.with({ scribes: 1, workers: 1, format: SMALL_SEGMENTS }, async ({ clusterFile }) => {
+      await Cluster.with({ scribes: 1, workers: 1, settings: SMALL_SEGMENTS }, async ({ clusterFile }) => {
         assert.match(scriptorium('status', '--cluster', clusterFile), /lease ms/);
       });
       assert.equal(installedFiles(), filesAfterInstall);

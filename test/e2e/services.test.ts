@@ -12,7 +12,6 @@ import { Client } from '../../src/index.ts';
 import type { DataBlobStore } from '../../src/net/rpc/data-blobs.ts';
 import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
 import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
-import { writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
 import { type ServiceFactory, statsOf } from '../../src/service.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -160,7 +159,6 @@ async function install(context: TestContext, tarball: string) {
   symlinkSync(join(ROOT, 'build'), join(installed, 'build'));
   linkDependencies(folder, Object.keys(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).dependencies));
   const rig = await startRig(context);
-  await writeClusterFile(join(folder, 'cluster.json'), rig.file);
   const runWorker = async (id: string, ...args: readonly string[]) => {
     const child = spawn(process.execPath, args, { cwd: folder });
     context.after(() => child.kill('SIGKILL'));
@@ -218,13 +216,14 @@ describe('the npm package', () => {
     for (const part of ['apps/logs', 'apps/typed', 'apps/kv', 'ops/archive'])
       rmSync(join(dist, 'src', part), { recursive: true });
     const counter = release(1);
+    const peers = rig.contacts.scribes;
     writeFileSync(
       join(folder, 'own.js'),
       `import { startWorker } from 'scriptorium';
-      await startWorker('cluster.json', { port: ${await rig.portOf('a')}, machine: { module: new URL('${counter}') } });
+      await startWorker({ peers: ${JSON.stringify(peers)} }, { port: ${await rig.portOf('a')}, machine: { module: new URL('${counter}') } });
       console.log('started');`,
     );
-    const command = [join(dist, 'src/cli/main.js'), 'worker', '--cluster', 'cluster.json', '--id', 'b'];
+    const command = [join(dist, 'src/cli/main.js'), 'worker', '--peers', peers.join(), '--id', 'b'];
     const flags = ['--listen', await rig.addressOf('b'), '--admin', '127.0.0.1:0', '--machine', counter.pathname];
     for (const [earlier, [id, args]] of Object.entries({ a: ['own.js'], b: [...command, ...flags] }).entries()) {
       const { child, client } = await runWorker(id, ...args);

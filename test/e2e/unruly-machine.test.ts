@@ -81,7 +81,8 @@ describe('a state machine', () => {
     const cluster = await createCluster({ scribes: 1, workers: 1 });
     await cluster.endAfter(async () => {
       const [worker] = cluster.workers;
-      const from = ['worker', '--cluster', cluster.clusterFile, '--id', 'w1', '--listen', worker!.address];
+      await cluster.startScribe('a');
+      const from = ['worker', '--peers', cluster.peers.join(), '--id', 'w1', '--listen', worker!.address];
       const module = join(writeTree({ 'helper.mjs': 'export const limit = 1;' }), 'helper.mjs');
       const reason = /helper\.mjs cannot be loaded: it exports no state machine/;
       await assertRefused([...from, '--machine', module], { exit: 2, code: 'BAD_OPTION', reason });

@@ -83,9 +83,17 @@ test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scrib
     const kept = await runHere(...from, '--json');
     assert.equal((JSON.parse(kept.stdout) as RecoveryPlan).confirmation, plan.confirmation, 'the old log is as it was');
     const file = join(into, 'cluster.json');
-    const scribe = await ServerProcess.start(['scribe', '--dir', join(into, 'a'), '--listen', a!.address]);
+    const scribe = await ServerProcess.start([
+      'scribe',
+      '--dir',
+      join(into, 'a'),
+      '--listen',
+      a!.address,
+      '--peers',
+      a!.address,
+    ]);
     const listening = ['--listen', worker.address, '--resp', worker.redis];
-    const server = await ServerProcess.start(['worker', '--cluster', file, '--id', 'w1', ...listening]);
+    const server = await ServerProcess.start(['worker', '--peers', a!.address, '--id', 'w1', ...listening]);
     try {
       await until('a leader', async () => {
         const status = await cluster.workerStatus('w1');

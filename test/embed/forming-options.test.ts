@@ -9,12 +9,11 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
 import { silentLogger } from '../../src/base/log.ts';
-import { randomHex } from '../../src/base/random.ts';
 import { type NodeSettings, type Servers, startServers } from '../../src/embed/servers.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { askStatus, withConnection } from '../../src/net/rpc/status-queries.ts';
 import { openSecurity } from '../../src/net/security.ts';
-import { REALM_PREFIX } from '../../src/net/tls/certified-name.ts';
+import { newRealm } from '../../src/net/tls/certified-name.ts';
 import { createAuthorityDirectory } from '../../src/ops/operator/pki/authority.ts';
 import { certify } from '../../src/ops/operator/pki/certificates.ts';
 import { launchWorker } from '../../src/start-worker.ts';
@@ -133,7 +132,7 @@ test('three scribes without certificates, under a worker that has no list of pee
 });
 
 test('three nodes with certificates from an authority whose key is gone', async (context) => {
-  const home = await certificatesFor(REALM_PREFIX + randomHex(12), [...NAMES, 'outsider']);
+  const home = await certificatesFor(newRealm(), [...NAMES, 'outsider']);
   const { peers, start, wipe } = await threeNodes(context, (name) => ({ tls: join(home, name) }));
   const nodes = await Promise.all([0, 1, 2].map((at) => start(at)));
 
@@ -184,7 +183,7 @@ test('a node whose certificate is for one particular cluster never forms another
 });
 
 test("a node that has only a scribe's certificate is refused at once", async (context) => {
-  const home = await certificatesFor(REALM_PREFIX + randomHex(12), ['a']);
+  const home = await certificatesFor(newRealm(), ['a']);
   const { start } = await threeNodes(context, () => ({ tls: join(home, 'a', 'scribe') }));
   await assert.rejects(start(0), { code: 'BAD_CERTIFICATE', message: /no certificate for a worker/ });
 });

@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { FORMAT, Rig } from '../../src/apps/testing/rig.ts';
@@ -30,19 +31,21 @@ class Servers implements AsyncDisposable {
   readonly #directories: readonly string[];
   /** The logs with an append whose outcome is unknown. They may have more records than their models. */
   readonly #uncertain = new Set<ModelLog>();
+  readonly #ofWorker: object;
   #client: Client | null = null;
 
-  private constructor(rig: Rig, directories: readonly string[]) {
+  private constructor(rig: Rig, directories: readonly string[], ofWorker: object) {
+    this.#ofWorker = ofWorker;
     this.#rig = rig;
     this.#directories = directories;
   }
 
-  static async start(disks: readonly string[]): Promise<Servers> {
+  static async start(disks: readonly string[], ofWorker = {}): Promise<Servers> {
     const rig = await Rig.create({ scribes: disks.length });
     const directories = disks.map((disk, number) => join(disk, `s${number}`));
     for (const [number, directory] of directories.entries())
       await formatScribe(rig.file, `s${number}`, directory, FORMAT);
-    const servers = new Servers(rig, directories);
+    const servers = new Servers(rig, directories, ofWorker);
     await servers.restart();
     return servers;
   }
@@ -52,7 +55,12 @@ class Servers implements AsyncDisposable {
     await this.#rig.stopAll();
     for (const [number, directory] of this.#directories.entries())
       await this.#rig.startScribe(number, { ...TIMING, directory });
-    const { address } = await this.#rig.startWorker('w', { ...TIMING, machine: NAMED_LOGS, flushing: FLUSHING });
+    const { address } = await this.#rig.startWorker('w', {
+      ...TIMING,
+      machine: NAMED_LOGS,
+      flushing: FLUSHING,
+      ...this.#ofWorker,
+    });
     this.#client = await Client.connect({ workers: [address] });
   }
 
@@ -154,6 +162,24 @@ test(
     await servers.logOf(deleted).delete();
     await until('the end of compaction', () => servers.dataBlobBytes < 0.65 * fullBytes || undefined, PATIENCE_MILLIS);
     await servers.assertIntact([kept]);
+  },
+);
+
+test(
+  "S27: the journal takes no extra segments while commands wait for the snapshot's room",
+  ON_DISK,
+  async (context) => {
+    const disk = smallDisk(context, 176);
+    await using servers = await Servers.start([disk.path], { snapshotLogBytes: 0 });
+    const model = new ModelLog('small', 500);
+    await servers.append(model, 1);
+    disk.fill('ballast');
+    // Appends of this size stay in the log, so the room for the next snapshot has to grow.
+    while ((await servers.append(model, 8000)) !== undefined);
+    rmSync(join(disk.path, 'ballast'));
+    await servers.resume(context, model, 1, performance.now());
+    const segments = readdirSync(join(disk.path, 's0')).filter((name) => /^(segment|spare)-/.test(name));
+    assert.ok(segments.length <= 2, segments.join());
   },
 );
 

@@ -16,7 +16,7 @@ let turn = basename(process.argv[1] ?? '').length;
 
 /** Returns the options with the next transport. */
 function inTurn(given: ClusterOptions): ClusterOptions {
-  const options = { format: SMALL_SEGMENTS, ...given };
+  const options = { ...given, settings: { ...SMALL_SEGMENTS, ...given.settings } };
   const transport = ['ws', 'auto', options.tls === true || UWS_DOES_NOT_LOAD ? 'ws' : 'uws', 'auto'][turn++ % 4]!;
   return transport === 'auto' ? options : { ...options, flags: ['--transport', transport, ...(options.flags ?? [])] };
 }

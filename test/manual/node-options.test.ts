@@ -49,6 +49,13 @@ const OPTIONS = [
     archive: 'public',
     startEmptyBeside: 'public',
     machines: 'public',
+    heartbeatMillis: 'public',
+    retainLogMillis: 'public',
+    maxUnarchivedBytes: 'public',
+    maxLocalBytes: 'public',
+    spares: 'public',
+    replaceAfterMillis: 'public',
+    transport: 'public',
     flushing: 'internal',
   }),
   ...namesOf<Omit<MachineOptions, 'settings'>>('machine.', {

@@ -1,10 +1,11 @@
 /** The options with which a worker runs an engine in place of a state machine. The engine comes from another package. */
+
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { EnginePackage } from '../../node/worker/engine.ts';
-import { badOption, type Option, refuse, type Settings, text } from './options.ts';
+import { badOption, type Option, refuse, repeatedIn, type Settings, text } from './options.ts';
 
 const checked = (given: unknown): string =>
   typeof given === 'string' && /^[\w-]+=./s.test(given) ? given : refuse(given, 'NAME=VALUE');
@@ -15,12 +16,7 @@ const engineOption: Option<readonly string[]> = {
   description:
     "An option for --engine, which the engine's own manual explains; repeat the flag, or separate options with semicolons.",
   defaultValue: [],
-  // An environment variable cannot be repeated, so a semicolon separates options too.
-  parse: (given) =>
-    [given]
-      .flat()
-      .flatMap((one) => (typeof one === 'string' ? one.split(';') : [one]))
-      .map(checked),
+  parse: (given) => repeatedIn(given).map(checked),
 };
 
 export const engineOptions = {

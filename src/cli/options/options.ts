@@ -225,6 +225,10 @@ export const text =
     parse: (given) => checked(rule, given),
   });
 
+/** Returns the values of a repeated flag. An environment variable cannot be repeated, so a semicolon separates values too. */
+export const repeatedIn = (given: unknown): unknown[] =>
+  [given].flat().flatMap((one) => (typeof one === 'string' ? one.split(';') : [one]));
+
 /** Splits the value of a list option into items. The value is a text with commas, or an array of such texts. */
 const itemsOf = (given: unknown): unknown[] =>
   (Array.isArray(given) ? given : [given]).flatMap((item: unknown) =>

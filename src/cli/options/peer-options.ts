@@ -3,7 +3,7 @@
  * addresses. Certificates are derived from `--secret-file`, or read from `--tls`.
  */
 import { MAX_SCRIBES } from '../../core/limits.ts';
-import { addresses, directoryPath, filePath, integer } from './options.ts';
+import { addresses, directoryPath, filePath, integer, toggle } from './options.ts';
 
 export const peerOptions = {
   peers: addresses({
@@ -24,9 +24,15 @@ export const peerOptions = {
   }),
 };
 
-/** Only servers take this option. A command asks every address of a name, however many there are. */
-export const peerCount = integer({
-  description: 'Number of voters, if --peers is one DNS name that has an address for each scribe.',
-  minimum: 1,
-  maximum: MAX_SCRIBES,
-});
+/** The options with which a server forms or finds its cluster. A command asks every address of a name, so it needs no count. */
+export const serverPeerOptions = {
+  ...peerOptions,
+  peerCount: integer({
+    description: 'Number of voters, if --peers is one DNS name that has an address for each scribe.',
+    minimum: 1,
+    maximum: MAX_SCRIBES,
+  }),
+  insecure: toggle({
+    description: 'Run without certificates, and accept connections from every host that can reach the port.',
+  }),
+};

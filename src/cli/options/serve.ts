@@ -7,7 +7,7 @@ import { MAX_SHARDS } from '../../core/limits.ts';
 import { MACHINE_NAME_PATTERN } from '../../core/shards.ts';
 import type { ServedMachine } from '../../embed/machines/messages.ts';
 import { readSettings } from './machine-settings.ts';
-import { badOption, bytesIn, type Option, refuse } from './options.ts';
+import { badOption, bytesIn, type Option, refuse, repeatedIn } from './options.ts';
 import { machineAt } from './shared.ts';
 
 /** One value of `--serve`. `module`, `settings` and `receives` are paths that have not been opened yet. */
@@ -89,11 +89,7 @@ export const serveOption: Option<readonly Served[]> = {
     ',shards=8 ,only=0-3 ,settings=FILE ,receives=FILE ,quota=20GiB ,memory=512MiB.',
   defaultValue: [],
   parse(given) {
-    // An environment variable cannot be repeated, so a semicolon separates machines too.
-    const all = [given]
-      .flat()
-      .flatMap((one) => (typeof one === 'string' ? one.split(';') : [one]))
-      .map(parseServed);
+    const all = repeatedIn(given).map(parseServed);
     const twice = all.find(({ name }, at) => all.findIndex((other) => other.name === name) !== at);
     if (twice !== undefined) refuse(twice.name, 'allowed twice; join its positions, like only=0-3+6');
     return all;

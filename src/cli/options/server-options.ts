@@ -1,115 +1,130 @@
-/** Options of scribes and workers: zones, the read lease, the timing of elections, and TLS. */
-import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import type { Logger } from '../../base/log.ts';
+/**
+ * The flags that say how a scribe and a worker run. Each is derived from the option of `startNode` with the same meaning
+ * (embed/server-options.ts), which gives it its name, its bounds and its default. This file adds only the help text.
+ */
 import {
-  ELECTION_TIMEOUT_BOUNDS,
-  ELECTION_TIMEOUT_MILLIS,
-  HEARTBEAT_BOUNDS,
-  MAX_LEASE_MILLIS,
-  MIN_LEASE_MILLIS,
-  REPLACE_AFTER_MILLIS,
-} from '../../core/timing.ts';
-import { openSecurity, type Security } from '../../net/security.ts';
-import { keepOwnCertificate } from '../../ops/operator/pki/own-certificate.ts';
-import { addresses, badOption, identifier, integer, type Option, refuse, toggle } from './options.ts';
-import { findCertificates } from './shared.ts';
+  optionsOf,
+  type Role,
+  SERVER_OPTIONS,
+  type ServerOption,
+  type ServerOptionName,
+  type ServerSettings,
+} from '../../embed/server-options.ts';
+import type { TransportChoice } from '../../net/links/transport/select.ts';
+import {
+  addresses,
+  choice,
+  identifier,
+  integer,
+  jsonText,
+  type Option,
+  type Options,
+  refuse,
+  toggle,
+} from './options.ts';
 
-export const zone = identifier({
-  description: 'Zone of this server: a label for servers that can fail together, such as a rack.',
-});
-
-/** Options for zones and spare scribes. */
-export const placementOptions = {
-  zone,
-  leaderZone: identifier({ description: 'Preferred zone for the leader.' }),
-  spares: addresses({
-    description: 'Blank scribes, started with `scribe --spare`, that replace dead scribes automatically.',
-  }),
-  replaceAfterSeconds: integer({
-    description: 'How long a scribe must be dead before one of --spares replaces it.',
-    defaultValue: REPLACE_AFTER_MILLIS.default / 1000,
-    minimum: REPLACE_AFTER_MILLIS.min / 1000,
-    maximum: 7 * 24 * 3600,
-    unit: 's',
-  }),
+/** The help text of each flag, and the unit in which the flag takes a number. */
+const HELP: Readonly<Record<ServerOptionName, readonly [description: string, unit?: string]>> = {
+  neverForm: [
+    'Never form a new cluster: a blank --dir only joins the cluster of its peers, and waits if they are all blank.',
+  ],
+  segmentBytes: ['Size of a journal segment file, when a blank directory is formatted.', 'MiB'],
+  allowBuffered: [
+    'If the file system does not support O_DIRECT, use buffered writes and fdatasync instead of failing.',
+  ],
+  writeMode: ['How writes are made durable. `auto` picks the first mode that works on this disk.'],
+  blocksInFlight: ['With io_uring: how many group commits may be in flight to the disk at a time.'],
+  maxBlockBytes: ['Maximum size of a group commit. A single larger batch is written alone.', 'bytes'],
+  lingerMicros: ['How long a group commit that is not full waits for more writes.', 'microseconds'],
+  maxUnarchivedBytes: [
+    'Maximum size of the log that is kept only because it is not archived yet. The same limit applies to data ' +
+      'blobs that are kept only for that reason. Less is kept if the disk is nearly full.',
+    'MiB',
+  ],
+  maxLocalBytes: [
+    'With tiering: when the data blobs on this disk exceed this size, the oldest are kept only in the archive. ' +
+      'They never use more than half of the disk.',
+    'MiB',
+  ],
+  snapshotLogBytes: ['Take a snapshot when the log has grown by this much since the last one; 0: never.', 'MiB'],
+  retainLogBytes: [
+    'Keep the entries that a snapshot covers until the log has grown by this much more; by default 1/4 of ' +
+      '--snapshot-log-mib.',
+    'MiB',
+  ],
+  retainLogMillis: ['Keep the entries that a snapshot covers for at most this long.', 'hours'],
+  maxBatchBytes: [
+    'Largest batch of commands that this worker sends as leader; by default 128 KiB, and up to 1 MiB under ' +
+      'heavy load.',
+    'bytes',
+  ],
+  maxBatchesInFlight: ['Most batches that this worker, as leader, may have in flight to the scribes.'],
+  flushing: ['For tests: when named logs flush their records, such as {"flushBytes":4096,"flushMillis":200}.'],
+  electionTimeoutMillis: [
+    'How long a leader may be silent before another is elected. Use the same value on all servers.',
+    'milliseconds',
+  ],
+  heartbeatMillis: [
+    "Time between the leader's heartbeats: at most a third of the election timeout, by default a fifth.",
+    'milliseconds',
+  ],
+  leaseMillis: [
+    "Length of the leader's lease, for reads that need no quorum. Must be 0 (no lease) or at least 100. Use the same " +
+      'value on all servers.',
+    'milliseconds',
+  ],
+  zone: ['Zone of this server: a label for servers that can fail together, such as a rack.'],
+  leaderZone: ['Preferred zone for the leader.'],
+  spares: ['Blank scribes, started with `scribe --spare`, that replace dead scribes automatically.'],
+  replaceAfterMillis: ['How long a scribe must be dead before one of --spares replaces it.', 's'],
+  transport: ['Network library. auto: native code for replication, and ws for the rest. uws needs uWebSockets.js.'],
 };
 
-/**
- * Declares an option for the duration of a read lease, during which the leader answers reads without asking a quorum
- * (R22). `what` is the start of the help text. The value must be 0 (no lease) or at least `MIN_LEASE_MILLIS`.
- */
-export function lease(what: string): Option<number> {
-  const option = integer({
-    description: `${what}, for reads that need no quorum. Must be 0 (no lease) or at least ${MIN_LEASE_MILLIS}.`,
-    defaultValue: 0,
-    minimum: 0,
-    maximum: MAX_LEASE_MILLIS,
-    unit: 'milliseconds',
+const PLAIN = { switch: toggle, name: identifier, addresses, json: jsonText };
+
+const optionNamed = (name: ServerOptionName): ServerOption => SERVER_OPTIONS[name];
+
+function flagOf(name: ServerOptionName): Option<unknown> {
+  const { kind, rule, defaultValue, flag: { scale } = { scale: 1 } } = optionNamed(name);
+  const [description, unit] = HELP[name];
+  if (typeof kind === 'string') return PLAIN[kind]({ description });
+  if (!('minimum' in kind)) return choice({ description, choices: kind, defaultValue: defaultValue as string });
+  const number = integer({
+    description,
+    minimum: kind.minimum / scale,
+    maximum: kind.maximum / scale,
+    ...(unit !== undefined && { unit }),
+    ...(defaultValue !== undefined && { defaultValue: (defaultValue as number) / scale }),
   });
   return {
-    ...option,
+    ...number,
     parse(given) {
-      const millis = option.parse(given);
-      return millis === 0 || millis >= MIN_LEASE_MILLIS
-        ? millis
-        : refuse(given, `0, or a whole number from ${MIN_LEASE_MILLIS} to ${MAX_LEASE_MILLIS}`);
+      const value = number.parse(given);
+      return rule.accepts(value * scale) ? value : refuse(given, rule.expected);
     },
   };
 }
 
-export const electionTimeoutMillis = integer({
-  description: 'How long a leader may be silent before another is elected. Use the same value on all servers.',
-  defaultValue: ELECTION_TIMEOUT_MILLIS,
-  minimum: ELECTION_TIMEOUT_BOUNDS.min,
-  maximum: ELECTION_TIMEOUT_BOUNDS.max,
-  unit: 'milliseconds',
-});
+/** Returns the flags of these options, for a command's table. Read their values with `serverSettingsIn`. */
+export const serverFlags = (...names: readonly ServerOptionName[]): Options =>
+  Object.fromEntries(names.map((name) => [optionNamed(name).flag?.name ?? name, flagOf(name)]));
 
-export const heartbeatMillis = integer({
-  description: "Time between the leader's heartbeats: at most a third of the election timeout, by default a fifth.",
-  minimum: HEARTBEAT_BOUNDS.min,
-  maximum: HEARTBEAT_BOUNDS.max,
-  unit: 'milliseconds',
-});
+/** Returns all flags of the servers with these roles. */
+export const flagsOfRoles = (...roles: readonly Role[]): Options => serverFlags(...roles.flatMap(optionsOf));
 
-export const insecure = toggle({
-  description: 'Run without certificates, and accept connections from every host that can reach the port.',
-});
-
-/**
- * Loads the TLS credentials of a server that was given a cluster file, if it has any. Throws BAD_OPTION if the cluster
- * requires certificates and this server has none.
- *
- * @param home - The server's own directory beside the cluster file, such as `data/a`. Without `--tls`, the certificate
- * is looked for in `home/tls`.
- * @param options.command - The shell command that makes a certificate for this server. The error message quotes it.
- */
-export async function securityOf(
-  settings: { readonly tls: string | undefined; readonly insecure: boolean },
-  home: string | undefined,
-  { log, command }: { readonly log: Logger; readonly command: string },
-): Promise<Security> {
-  const { insecure } = settings;
-  const directory = findCertificates(settings.tls, home);
-  if (directory === null) {
-    // A `tls` directory beside the cluster file shows that the cluster uses certificates. While it holds the file
-    // `optional`, servers without a certificate are still accepted.
-    const others = home === undefined ? null : join(dirname(home), 'tls');
-    if (others !== null && existsSync(others) && !existsSync(join(others, 'optional')))
-      throw badOption(
-        `this cluster requires certificates, but this server has none in ${home}/tls; make it with \`${command}\``,
-      );
-    if (insecure)
-      log.warn({}, 'there are no certificates: anyone who can reach this port can read and change everything');
-    return { credentials: null, insecure };
-  }
-  if (insecure) log.warn({ directory }, 'there are certificates, so --insecure has no effect');
-  // On the host where the cluster was made, the certificate authority is in the directory `ca` beside the cluster file.
-  // A server on that host uses it to renew its own certificate.
-  if (home !== undefined) await keepOwnCertificate({ directory, authority: join(dirname(home), 'ca'), log });
-  const { credentials } = (await openSecurity(directory, log)).security;
-  if (credentials?.isOptional === true)
-    log.warn({ directory }, 'connections without certificates are accepted too, until `certificate require` is run');
-  return { credentials, insecure: false };
+/** Converts the values of the flags that a command has got from this file into the options of `startNode`. */
+export function serverSettingsIn(flags: Readonly<Record<string, unknown>>): ServerSettings {
+  const settings = (Object.keys(SERVER_OPTIONS) as ServerOptionName[]).flatMap((name) => {
+    const { kind, flag = { name, scale: 1 } } = optionNamed(name);
+    const value = flags[flag.name];
+    if (value === undefined || (Array.isArray(value) && value.length === 0)) return [];
+    if (kind === 'json') return [[name, JSON.parse(value as string)]];
+    return [[name, typeof value === 'number' ? value * flag.scale : value]];
+  });
+  return Object.fromEntries(settings);
 }
+
+// Commands that run no server have these three flags too.
+export const transport = flagOf('transport') as Option<TransportChoice>;
+export const allowBuffered = flagOf('allowBuffered') as Option<boolean>;
+export const segmentMebibytes = flagOf('segmentBytes') as Option<number>;

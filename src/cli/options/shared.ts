@@ -11,12 +11,6 @@ import { note, printable } from '../output.ts';
 import { address, addresses, badOption, choice, filePath, integer, toggle } from './options.ts';
 import { peerOptions } from './peer-options.ts';
 
-export const transport = choice({
-  description: 'Network library. auto: native code for replication, and ws for the rest. uws needs uWebSockets.js.',
-  defaultValue: 'auto',
-  choices: ['auto', 'uws', 'ws'],
-});
-
 export const logLevel = choice({
   description: 'Lowest severity that is logged; the log is JSON lines on standard error.',
   defaultValue: 'info',
@@ -37,18 +31,6 @@ export const reservedDescriptors = integer({
     'cannot use them; by default half of the limit (ulimit -n), at most 1024.',
   minimum: 16,
   maximum: 1_000_000,
-});
-
-export const allowBuffered = toggle({
-  description: 'If the file system does not support O_DIRECT, use buffered writes and fdatasync instead of failing.',
-});
-
-export const segmentMebibytes = integer({
-  description: 'Size of a journal segment file, when a blank directory is formatted.',
-  defaultValue: 64,
-  minimum: 16,
-  maximum: 1024,
-  unit: 'MiB',
 });
 
 export const json = toggle({ description: 'Print JSON for scripts.' });

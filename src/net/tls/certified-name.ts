@@ -3,7 +3,9 @@
  * as `scriptorium://0123456789abcdef0123456789abcdef/scribe/a`. Host names in a certificate play no part in
  * authorization.
  */
+
 import type { X509Certificate } from 'node:crypto';
+import { randomHex } from '../../base/random.ts';
 import { HEX_128, ID_PATTERN } from '../../wire/fields.ts';
 
 /** The role of a certificate's holder. An admin may do all that a client may, and may also change the cluster. */
@@ -28,7 +30,10 @@ const SCHEME = 'scriptorium://';
  * as a cluster's do, and serve whichever cluster their holders form. The handshake of a link compares the clusters'
  * ids.
  */
-export const REALM_PREFIX = 'cacacaca';
+const REALM_PREFIX = 'cacacaca';
+
+/** Returns the id of a new realm. */
+export const newRealm = (): string => REALM_PREFIX + randomHex(12);
 export const isRealm = (clusterId: string): boolean => clusterId.startsWith(REALM_PREFIX);
 
 export const uriOf = ({ clusterId, role, id }: CertifiedName): string => `${SCHEME}${clusterId}/${role}/${id}`;

@@ -98,7 +98,7 @@ export class ScribeLog implements HostedLog {
   readonly #search: WorkerSearch;
   readonly #stalls: StallWatch;
   readonly #leaderWatch: LeaderWatch;
-  /** False for a scribe with a cluster file, whose address in the configuration may be that of a proxy. */
+  /** False for a scribe in a test's own process, which has no list of peers and may stand behind a relay. */
   readonly #knowsAddress: boolean;
   readonly #holds = new Holds(systemClock);
   readonly #readiness = new ScribeReadiness();

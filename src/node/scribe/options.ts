@@ -49,7 +49,7 @@ export interface ScribeNodeOptions extends ServerOptions {
    * 60,000. The scribe uses the leader's own election timeout if that is longer.
    * @defaultValue 300 ms
    */
-  readonly electionTimeoutMillis?: number;
+  readonly electionTimeoutMillis?: number | undefined;
   /**
    * Longest lease that this scribe grants to a leader, in milliseconds: 100 to 300, or 0 for none. Until a granted
    * lease expires, the scribe votes for no other worker, even if the leader has crashed.

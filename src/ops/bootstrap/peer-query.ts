@@ -20,7 +20,7 @@ import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
 import { nameIn } from '../../net/tls/certified-name.ts';
 import { explainTls, isAboutCertificates } from '../../net/tls/explain.ts';
-import { ADDRESS_PATTERN, HEX_128 } from '../../wire/fields.ts';
+import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../wire/fields.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import type { Answer, Peer } from './forming.ts';
 
@@ -167,7 +167,7 @@ const isHex = (value: unknown): value is string => typeof value === 'string' && 
 function parseAnswer(peer: Peer, text: string): Answer {
   const unreadable = { ...peer, kind: 'silent', why: 'this version cannot read its answer' } as const;
   try {
-    const { schema, kind, address, clusterId, storageUuid, sinceMillis, pledge, ban, refusal, starting } =
+    const { schema, kind, scribeId, address, clusterId, storageUuid, sinceMillis, pledge, ban, refusal, starting } =
       JSON.parse(text);
     if (typeof refusal === 'string') return { ...unreadable, why: `it has refused this caller: ${shown(refusal)}` };
     if (schema === SCHEMA && kind === 'formatted' && isHex(clusterId)) {
@@ -177,8 +177,17 @@ function parseAnswer(peer: Peer, text: string): Answer {
     if (address !== peer.address) return { ...peer, kind: 'silent', why: `the scribe there calls itself ${address}` };
     const isTime = Number.isSafeInteger(sinceMillis) && sinceMillis >= 0;
     const isSound = schema === SCHEMA && isHex(storageUuid) && isTime && (pledge === null || isHex(pledge));
-    if (!isSound || ![undefined, 'option', 'certificate'].includes(ban)) return unreadable;
-    return { ...peer, kind: 'blank', storageUuid, sinceMillis, bootstrapPromise: pledge, ...(ban && { ban }) };
+    const hasId = typeof scribeId === 'string' && ID_PATTERN.test(scribeId);
+    if (!isSound || !hasId || ![undefined, 'option', 'certificate'].includes(ban)) return unreadable;
+    return {
+      ...peer,
+      scribeId,
+      kind: 'blank',
+      storageUuid,
+      sinceMillis,
+      bootstrapPromise: pledge,
+      ...(ban && { ban }),
+    };
   } catch {
     return unreadable;
   }

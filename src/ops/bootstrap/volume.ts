@@ -53,6 +53,8 @@ const LISTENING =
 
 export interface Volume {
   readonly directory: string;
+  /** The scribe's id. Default: the id in the directory, else in the certificate, else one that follows from the address. */
+  readonly id?: string | undefined;
   /** Whether to accept a file system without direct I/O. */
   readonly allowBuffered: boolean;
   /** The size of a segment file, if the directory has to be formatted. */
@@ -64,7 +66,7 @@ export interface Volume {
 /** A scribe's directory, with the id and address under which the scribe is to run and the port at which it listens. */
 export interface LocalVolume extends Volume {
   readonly own: Peer;
-  readonly listen: { readonly host: string; readonly port: number; readonly share: PortShare };
+  readonly listen: { readonly host: string; readonly port: number; readonly share: PortShare | undefined };
 }
 
 /** What a formatted directory holds. */
@@ -94,15 +96,16 @@ const recordIn = (directory: string): string => join(directory, BOOTSTRAP_FOLDER
 
 /**
  * Returns the identity and configuration of the journal in the directory, or null if the directory is blank.
+ * Rejects with WRONG_IDENTITY, before anything is written, if the journal has another id than the given one.
  *
  * If there is a journal, this deletes `forming.json` before the scribe starts. If that file stayed and only the journal
  * were lost later, the scribe would format again under its old uuid, having forgotten its votes (R26).
  */
-export async function readVolume({ directory, allowBuffered }: Volume): Promise<Formatted | null> {
+export async function readVolume({ directory, allowBuffered, id }: Volume): Promise<Formatted | null> {
   await makeDurably(directory);
   assertFinished(directory);
   await finishDiscarding(directory);
-  const offline = await retry(() => OfflineJournal.open(directory, allowBuffered)).catch((error: unknown) => {
+  const offline = await retry(() => OfflineJournal.open(directory, allowBuffered, id)).catch((error: unknown) => {
     if (isScriptoriumError(error) && error.code === 'NOT_FORMATTED') return null;
     throw error;
   });
@@ -142,7 +145,13 @@ export async function form(
   const { directory, allowBuffered, segmentBytes } = localVolume;
   const format = { allowBuffered, defersZeros: true, ...(segmentBytes !== undefined && { segmentBytes }) };
   const certified = peering.certificates?.nameOf('scribe');
-  const own = { ...localVolume.own, ...(certified && { scribeId: certified.id }) };
+  const chosenId = certified?.id ?? localVolume.id;
+  if (localVolume.id !== undefined && localVolume.id !== chosenId)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `the id is ${localVolume.id}, but the certificate is for scribe ${chosenId}`,
+    );
+  const own = { ...localVolume.own, scribeId: chosenId ?? localVolume.own.scribeId };
   const ban = banOf(localVolume, certified);
   let blank = await store(localVolume, await recall(peering, localVolume));
   let call = { at: systemClock.now(), why: 'the scribe has no peers, and waits in case an existing cluster calls it' };
@@ -182,7 +191,7 @@ export async function form(
         await formatScribe(step.cluster, own.scribeId, directory, format);
         return log.info({ clusterId: step.cluster.clusterId }, 'formatted as one of the first scribes of a cluster');
       } else {
-        const scribeId = certified?.id ?? (await nameFor(peering, own, step.clusterId));
+        const scribeId = chosenId ?? (await nameFor(peering, own, step.clusterId));
         await formatNonVoter(step, scribeId, directory, format);
         return log.warn(
           { clusterId: step.clusterId },

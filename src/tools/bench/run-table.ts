@@ -184,6 +184,7 @@ export function subjectOf({ steps, hardware, environment: { scribes } }: BenchRu
 const MODES: Readonly<Record<string, string>> = {
   embedded: 'through a worker in this process',
   client: 'through a worker in another process',
+  nodes: 'as a client of nodes with TLS',
   'running cluster': 'a running cluster',
 };
 

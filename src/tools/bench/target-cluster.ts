@@ -1,8 +1,4 @@
-/**
- * Provides the cluster for a benchmark: a new one in a temporary directory, or one that is already running. A new
- * cluster has one worker. In mode `embedded`, the worker runs inside the benchmark process. In mode `client`, it runs
- * in a separate process.
- */
+/** Provides the cluster for a benchmark: a new one in a temporary directory, or one that is already running. */
 
 import { fileURLToPath } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
@@ -17,20 +13,27 @@ import {
   scribeStatus,
   scribesAmong,
 } from '../../net/rpc/status-queries.ts';
+import { openSecurity } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 import { archiveStats } from '../../ops/archive/service/status.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
-import { launchWorker } from '../../start-worker.ts';
+import { startWorker } from '../../start-worker.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
-import { type LocalCluster, settingsFlags, startLocalCluster } from '../cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { type HostNames, observe } from './host-observer.ts';
 
-type Mode = 'embedded' | 'client';
+/**
+ * What a new cluster consists of:
+ * - `embedded`: separate scribes, and one worker inside the benchmark process.
+ * - `client`: separate scribes, and one worker in a process of its own.
+ * - `nodes`: applications that call `startNode`, with TLS. The benchmark process is their client.
+ */
+type Mode = 'embedded' | 'client' | 'nodes';
 
 export interface TargetCluster extends MeasuredSystem {
   readonly service: LogService;
@@ -52,7 +55,7 @@ export interface OwnClusterOptions {
   /** Where to create the temporary directory. The benchmark measures the disk that holds it. */
   readonly parentDirectory: string;
   readonly scribes: number;
-  /** The number of shards. More than 1 require the mode `client`. Default: 1. */
+  /** The number of shards. The mode `embedded` has only one. Default: 1. */
   readonly shards?: number;
   readonly basePort: number;
   readonly allowBuffered: boolean;
@@ -60,8 +63,6 @@ export interface OwnClusterOptions {
   /** Bytes of log after which a worker in this process takes a snapshot; 0 for never. */
   readonly snapshotLogBytes?: number;
 }
-
-const HOST = '127.0.0.1';
 
 /** Builds the parts of a `MeasuredSystem` that are the same for a temporary cluster and a running one. */
 async function systemOf(contacts: Contacts, leader: WorkerStatus, names: HostNames, mode: Mode | 'running') {
@@ -91,26 +92,27 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   const { mode, parentDirectory, scribes, basePort, allowBuffered, transport } = options;
   const { path: directory, remove } = await makeScratchDirectory(parentDirectory);
   const workers = mode === 'client' ? 1 : 0;
-  const flags = ['--transport', transport];
   const closers: (() => Promise<unknown>)[] = [remove];
   const close = async (): Promise<void> => {
     for (let closer = closers.pop(); closer !== undefined; closer = closers.pop()) await closer();
   };
   try {
     const machine = options.machine && fileURLToPath(options.machine);
-    const workerFlags = settingsFlags(options.settingsOfMachine);
     const cluster = await startLocalCluster({
       directory,
       basePort,
       scribes,
       workers,
-      allowBuffered,
-      flags,
-      workerFlags,
+      shape: mode === 'nodes' ? 'nodes' : 'separate',
+      settings: { allowBuffered, transport },
       machine,
+      machineSettings: options.settingsOfMachine,
       shards: options.shards,
     });
     closers.push(() => cluster.stop());
+    const { tls } = cluster;
+    const { security, release } = await openSecurity(tls);
+    closers.push(async () => release());
     const pids = [process.pid, ...[...cluster.processes.values()].map(({ pid }) => pid)];
     const node = mode === 'embedded' ? await startWorkerHere(cluster, options) : null;
     closers.push(async () => node?.stop());
@@ -118,14 +120,19 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     const shards = new Map<number, LogService>();
     const leaders: WorkerStatus[] = [];
     for (const shard of cluster.shards) {
-      leaders.push(await awaitLeader(addresses, { access: firstCluster(undefined, shard) }));
-      const service = node ?? (await Client.connect({ workers: addresses, shard }));
+      leaders.push(await awaitLeader(addresses, { access: firstCluster(security, shard) }));
+      const service = node ?? (await Client.connect({ workers: addresses, shard, tls }));
       if (service instanceof Client) closers.push(() => service.close());
       shards.set(shard, service);
     }
     const [shard] = cluster.shards;
     const service = shards.get(shard!)!;
-    const system = await systemOf({ ...ANYBODY, shard, workers: addresses, scribes: [] }, leaders[0]!, {}, mode);
+    const system = await systemOf(
+      { ...ANYBODY, security, shard, workers: addresses, scribes: [] },
+      leaders[0]!,
+      {},
+      mode,
+    );
     closers.push(async () => system.close());
     return { ...system, service, ...(shards.size > 1 && { shards }), local: cluster, pids, directory, close };
   } catch (error) {
@@ -138,17 +145,17 @@ const startWorkerHere = (
   cluster: LocalCluster,
   { basePort, transport, snapshotLogBytes, machine, settingsOfMachine }: OwnClusterOptions,
 ): Promise<WorkerNode> =>
-  launchWorker({
-    workerId: 'bench',
-    directory: cluster.directory,
-    clusterId: cluster.clusterId,
-    scribes: cluster.scribes.map(({ address }) => address),
-    host: HOST,
-    port: basePort + WORKER_PORT,
-    machine: machine === undefined ? KEY_VALUE_STORE : { module: machine, settings: settingsOfMachine },
-    ...(snapshotLogBytes !== undefined && { snapshotLogBytes }),
-    transport,
-  });
+  startWorker(
+    { peers: cluster.peers },
+    {
+      workerId: 'bench',
+      directory: cluster.directory,
+      port: basePort + WORKER_PORT,
+      machine: machine === undefined ? KEY_VALUE_STORE : { module: machine, settings: settingsOfMachine },
+      ...(snapshotLogBytes !== undefined && { snapshotLogBytes }),
+      transport,
+    },
+  );
 
 export interface JoinedCluster extends TargetCluster {
   readonly service: Client;

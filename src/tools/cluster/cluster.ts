@@ -4,39 +4,34 @@
  *
  * This folder runs real servers as child processes, in three layers:
  * - server-process.ts starts and stops one server.
- * - local-cluster.ts gives each server its addresses and its directory, which stay the same across restarts.
- * - This file adds the faults. node-cluster.ts does the same for nodes that are embedded in applications.
+ * - local-cluster.ts launches a cluster of separate servers or of nodes, at the addresses that layout.ts chooses.
+ * - This file adds the faults. node-cluster.ts adds hosts that come and go.
  *
  * Network faults need TCP relays in front of the servers (relay.ts, wire.ts). Disk faults need the "lazy disk", a FUSE
  * file system that keeps writes in memory until they are synced (lazy-disk.ts). Both are optional. clock-jump.ts and
  * other-network.ts are loaded into a server's process, to shift its clock or to redirect its connections.
  */
-import { rm } from 'node:fs/promises';
+import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Quorums } from '../../core/types.ts';
-import { freePorts } from '../../net/free-ports.ts';
-import type { CertifiedRole } from '../../net/tls/certified-name.ts';
-import {
-  createCluster,
-  type FormatOptions,
-  formatScribe,
-  readClusterFile,
-} from '../../ops/operator/files/cluster-file.ts';
-import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
+import { isStable } from '../../core/membership.ts';
+import { isVoter } from '../../core/quorum.ts';
+import { flagsFor } from '../../embed/server-options.ts';
+import { type CertifiedRole, newRealm } from '../../net/tls/certified-name.ts';
+import { writeContacts } from '../../ops/operator/files/cluster-file.ts';
 import { Authority } from '../../ops/operator/pki/authority.ts';
-import { certify, certifyCluster, DEFAULT_DAYS } from '../../ops/operator/pki/certificates.ts';
-import { mustRun, scriptorium } from './command.ts';
-import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
+import { certificateAt, certify, certifyCluster, DEFAULT_DAYS } from '../../ops/operator/pki/certificates.ts';
+import { mustRun } from './command.ts';
 import {
-  clusterFileIn,
   type Layout,
-  LocalCluster,
+  type LayoutOptions,
   type LocalScribe,
   type LocalWorker,
-  type ServerOptions,
-  scribeName,
-} from './local-cluster.ts';
+  onFreePorts,
+  scribeOnFreePorts,
+} from './layout.ts';
+import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
+import { LocalCluster, type ServerOptions } from './local-cluster.ts';
 import type { Cut } from './relay.ts';
 import { type RelayControl, RelayThread } from './relay-thread.ts';
 import { scratchDirectory } from './scratch.ts';
@@ -44,29 +39,19 @@ import { ownersOf } from './socket-owners.ts';
 import { until } from './until.ts';
 import type { LinkSpeed } from './wire.ts';
 
-export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foreground'> {
-  /** Default 3. */
-  readonly scribes?: number;
-  /** Default 3. */
-  readonly workers?: number;
+export interface ClusterOptions extends LayoutOptions, Omit<ServerOptions, 'machine' | 'foreground'> {
   /**
    * The module of the state machine, or a function that writes the module into the given directory and returns its
    * path. Default: the key-value store, with Redis ports.
    */
   readonly machine?: string | ((directory: string) => string);
   /**
-   * Whether all servers have certificates. They then have admin ports too, where polling a status needs neither a valid
+   * Whether separate servers have certificates. They then have admin ports too, where polling a status needs neither a valid
    * certificate nor a TLS handshake.
    */
   readonly tls?: boolean;
-  /** How the scribes' directories are formatted. */
-  readonly format?: FormatOptions;
-  /** The first quorum sizes of an empty cluster. Default: majorities. */
-  readonly quorums?: Quorums;
   /** Restores the cluster from an archive: the flags for `init`, which begin with `--from`. */
   readonly restore?: readonly string[];
-  /** Replaces the step that makes the cluster file, the scribes' directories and their certificates. */
-  make?(layout: Omit<Layout, 'clusterId'>): Promise<void>;
   /**
    * `true` puts a relay in front of each scribe, so that workers can be cut off from the scribes. `'all'` also puts a
    * relay in front of each worker.
@@ -85,72 +70,50 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
  * faulty server that acknowledges writes without waiting for the fsync, because the power cut then loses those writes.
  */
 const STALL_MILLIS = 250;
+/** How long a blank scribe may take to join. It must copy the log and data blobs, which can take minutes under load. */
+export const JOIN_MILLIS = 600_000;
 
 type Scratch = ReturnType<typeof scratchDirectory>;
 
-/** Creates the temporary directory of a cluster, and mounts a lazy disk in it if the options ask for that. */
-export async function makeHome({
-  lazyDisk = false,
-  parentDirectory,
-}: Pick<ClusterOptions, 'lazyDisk' | 'parentDirectory'>) {
-  const scratch = scratchDirectory(parentDirectory);
-  const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
-  return { scratch, directory, disk: lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null };
-}
-
-/** Chooses the id, the ports and the directory of each server. */
-async function layOut(directory: string, options: ClusterOptions): Promise<Omit<Layout, 'clusterId'>> {
-  const { scribes = 3, workers = 3, relayed = false } = options;
-  const ports = await freePorts(3 * scribes + 5 * workers);
-  const take = (): string => `127.0.0.1:${ports.pop()}`;
-  const addresses = (isRelayed: boolean) => ({ address: take(), admin: take(), ...(isRelayed && { behind: take() }) });
-  return {
-    directory,
-    scribes: Array.from({ length: scribes }, (_, position) => {
-      const id = scribeName(position);
-      return { id, ...addresses(relayed !== false), directory: join(directory, id) };
-    }),
-    workers: Array.from({ length: workers }, (_, position) => {
-      return { id: `w${position + 1}`, ...addresses(relayed === 'all'), redis: take(), http: take() };
-    }),
-  };
+/** What a cluster is made of before it has any server. */
+interface Site {
+  readonly scratch: Scratch;
+  readonly disk: LazyDisk | null;
+  readonly layout: Layout;
 }
 
 /** The smallest segments. A scribe fills its first segments with zeros, so small segments make it start sooner. */
 export const SMALL_SEGMENTS = { segmentBytes: 16 * 1024 * 1024 } as const;
 
-/** Returns the flags that tell `init` the scribes of a layout, and where their directories go. */
-const initFlagsOf = ({ directory, scribes }: Omit<Layout, 'clusterId'>): string[] => [
-  ...['--dir', directory],
-  ...scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]),
-];
+/** Fills the scribes' directories from an archive, as an operator would. */
+function restoreInto({ directory, scribes }: Layout, { restore = [], settings = {}, tls, program }: ClusterOptions) {
+  const { segmentBytes, allowBuffered } = settings;
+  const flags = [
+    ...['--dir', directory, ...scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`])],
+    ...flagsFor('scribe', { segmentBytes, allowBuffered }),
+    ...(tls === true ? ['--certificates'] : []),
+  ];
+  return mustRun(['init', ...restore, ...flags], program);
+}
 
-/**
- * Makes the cluster file, the scribes' directories and their certificates. An empty cluster is formatted in this
- * process, so that a test can start any of its scribes alone, under a short name. Peers would wait for each other.
- */
-async function makeFiles(layout: Omit<Layout, 'clusterId'>, options: ClusterOptions): Promise<void> {
-  const { tls = false, format = {}, quorums, restore } = options;
-  const { directory, scribes } = layout;
-  if (restore !== undefined) {
-    const flags = [
-      ...(format.segmentBytes === undefined ? [] : ['--segment-mebibytes', `${format.segmentBytes / 2 ** 20}`]),
-      ...(format.allowBuffered === true ? ['--allow-buffered'] : []),
-      ...(tls ? ['--certificates'] : []),
-    ];
-    return await mustRun(['init', ...restore, ...initFlagsOf(layout), ...flags], options.program);
+/** Creates the temporary directory of a cluster, with what its options ask for: a lazy disk, restored data, certificates. */
+export async function prepareSite(options: ClusterOptions): Promise<Site> {
+  const { lazyDisk = false, relayed = false, tls = false } = options;
+  const scratch = scratchDirectory(options.parentDirectory);
+  const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
+  const disk = lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null;
+  const layout = await onFreePorts(directory, options, relayed);
+  if (options.restore !== undefined) await restoreInto(layout, options);
+  else if (tls) {
+    const scribes = layout.scribes.map(({ id, address }) => ({ scribeId: id, address }));
+    await certifyCluster({ clusterId: newRealm(), scribes }, directory, join(directory, 'ca'));
   }
-  const members = scribes.map(({ id, address }) => ({ scribeId: id, address }));
-  const file = createCluster(members, quorums);
-  await makeCluster(directory, file, format);
-  if (tls) await certifyCluster(file, directory, join(directory, 'ca'));
+  return { scratch, disk, layout };
 }
 
 export class Cluster extends LocalCluster {
   /** The directory for the modules of the state machine. */
   readonly machineDirectory: string;
-  /** The directory with the operator's certificate, if the servers have any. */
-  readonly tls: string | undefined;
   readonly #speed: LinkSpeed | undefined;
   /** The relays in front of the scribes, by scribe id. */
   readonly #relays = new Map<string, RelayControl>();
@@ -158,9 +121,9 @@ export class Cluster extends LocalCluster {
   readonly #remove: () => void;
   readonly #disk: LazyDisk | null;
   #relayThread: RelayThread | null = null;
-  #nonVoters = 0;
+  #addedScribes = 0;
 
-  protected constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
+  protected constructor({ layout, scratch, disk }: Site, options: ClusterOptions) {
     const { machine } = options;
     super(layout, {
       hasAdminPorts: options.tls === true,
@@ -171,19 +134,15 @@ export class Cluster extends LocalCluster {
     this.#remove = scratch.remove;
     this.#speed = options.speed;
     this.#disk = disk;
-    this.tls = options.tls === true ? join(this.directory, 'tls') : undefined;
+    for (const scribe of this.scribes) this.startRelay(scribe);
+    for (const { id, address, behind } of this.workers)
+      if (behind !== undefined) this.#workerRelays.set(id, this.#relay(address, behind));
   }
 
-  /** Creates the directories and certificates of a cluster and starts its relays, but starts no server. */
+  /** Creates the certificates of a cluster and starts its relays, but starts no server. `startAll` forms the cluster. */
   static async create(options: ClusterOptions = {}): Promise<Cluster> {
-    const { tls = false, make = makeFiles } = options;
-    const { scratch, directory, disk } = await makeHome(options);
-    const layout = await layOut(directory, options);
-    await make(layout, options);
-    const { clusterId } = await readClusterFile(clusterFileIn(directory));
-    const cluster = new Cluster({ clusterId, ...layout }, options, scratch, disk);
-    if (tls) for (const { id } of cluster.workers) await cluster.certify('worker', id);
-    cluster.startRelays();
+    const cluster = new Cluster(await prepareSite(options), options);
+    if (options.tls === true) for (const { id } of cluster.workers) await cluster.certify('worker', id);
     return cluster;
   }
 
@@ -222,64 +181,80 @@ export class Cluster extends LocalCluster {
   /** Makes a certificate for the server whose directory is `home`. Returns the directory of the certificate. */
   async certify(role: CertifiedRole, name: string, home = join(this.directory, name)): Promise<string> {
     const directory = join(home, 'tls');
-    const request = { name: { clusterId: this.clusterId, role, id: name }, hosts: [], days: DEFAULT_DAYS };
+    const { clusterId } = (await certificateAt(this.tls!))!.name;
+    const request = { name: { clusterId, role, id: name }, hosts: [], days: DEFAULT_DAYS };
     await certify(await Authority.open(join(this.directory, 'ca')), directory, request);
     return directory;
   }
 
-  /** Moves a scribe that has never run to another disk, by formatting `directory` for it. */
-  async formatIn(id: string, directory: string, format: FormatOptions = SMALL_SEGMENTS): Promise<void> {
-    await formatScribe(await readClusterFile(this.clusterFile), id, directory, format);
-    this.scribes.find((place) => place.id === id)!.directory = directory;
+  /** Gives a scribe that has never run another directory, such as one on another disk. */
+  moveTo(id: string, directory: string): void {
+    const scribe = this.scribeOf(id);
+    const tls = join(scribe.directory, 'tls');
+    if (existsSync(tls)) cpSync(tls, join(directory, 'tls'), { recursive: true });
+    scribe.directory = directory;
   }
 
-  /** How many times `startNonVoter` has started a scribe on a blank directory. */
-  get nonVoters(): number {
-    return this.#nonVoters;
+  /** Deletes the data of a scribe that has been stopped. The scribe keeps its certificate. */
+  eraseVolume(id: string): void {
+    const { directory } = this.scribeOf(id);
+    const hasCertificate = existsSync(join(directory, 'tls'));
+    const paths = hasCertificate ? readdirSync(directory).filter((name) => name !== 'tls') : [''];
+    for (const path of paths) rmSync(join(directory, path), { recursive: true, force: true });
+  }
+
+  /** Restarts a scribe on a blank disk, and waits until it votes again. The scribe must rejoin without an operator. */
+  async replaceDisk(id: string): Promise<void> {
+    await this.process(id).killHard();
+    this.eraseVolume(id);
+    await this.startScribe(id);
+    await this.#untilVotes(id);
   }
 
   /**
-   * Starts a scribe on a blank directory, without making it a member. It takes over the address of the scribe whose id
-   * is `like`, or gets a new address if `like` is omitted.
+   * Replaces a separate scribe with one at a new address, as an operator would: starts the new scribe, and restarts the
+   * others one at a time with the new list of peers. Resolves with the new scribe's id, which is s1, s2 and so on.
    */
-  async startNonVoter(id: string, like?: string): Promise<LocalScribe> {
-    const [port = 0, adminPort = 0, portBehind = 0] = await freePorts(3);
-    const old = this.scribes.find((place) => place.id === like);
-    const isRelayed = this.#relays.size > 0;
-    const behind = old?.behind ?? `127.0.0.1:${portBehind}`;
-    const address = old?.address ?? `127.0.0.1:${port}`;
-    this.#nonVoters += 1;
-    const place: LocalScribe = {
-      id,
-      address,
-      admin: `127.0.0.1:${adminPort}`,
-      directory: join(this.directory, `${id}-${this.#nonVoters}`),
-      ...(isRelayed ? { behind } : {}),
+  async replaceScribe(old: string): Promise<string> {
+    const fresh = await scribeOnFreePorts(this.directory, `s${++this.#addedScribes}`, this.#relays.size > 0);
+    const leaving = this.scribeOf(old);
+    const staying = this.scribes.filter((scribe) => scribe !== leaving);
+    this.scribes.push(fresh);
+    this.peers = [...staying, fresh].map(({ address }) => address);
+    this.startRelay(fresh);
+    if (this.tls !== undefined) await this.certify('scribe', fresh.id);
+    await this.startScribe(fresh.id);
+    for (const { id } of staying) {
+      await this.process(id).stop();
+      await this.startScribe(id);
+      await until(
+        `${id} to be ready`,
+        async () => (await this.scribeStatus(id))?.notReady === null || undefined,
+        JOIN_MILLIS,
+      );
+    }
+    await this.#untilVotes(fresh.id);
+    await this.process(old).killHard();
+    this.eraseVolume(old);
+    this.scribes.splice(this.scribes.indexOf(leaving), 1);
+    await writeContacts(this.clusterFile, this.peers);
+    return fresh.id;
+  }
+
+  /** Waits until the scribe is a voter in all shards, and the change that has made it one is complete. */
+  async #untilVotes(id: string): Promise<void> {
+    const votes = async (): Promise<true | undefined> => {
+      const status = await this.scribeStatus(id);
+      if (status === undefined) return undefined;
+      const { configuration, storageUuid, commitIndex } = status;
+      const isSettled = isStable(configuration) && commitIndex >= configuration.index;
+      return (isSettled && isVoter(configuration, storageUuid)) || undefined;
     };
-    if (isRelayed && old === undefined) this.#relays.set(id, this.#relay(address, behind));
-    const known = this.scribes.findIndex((one) => one.id === id);
-    this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
-    if (this.tls !== undefined) await this.certify('scribe', id, place.directory);
-    await this.startScribe(id, ['--cluster', this.clusterFile, '--id', id]);
-    return place;
+    await this.inEachShard(() => until(`${id} to vote with its blank disk`, votes, JOIN_MILLIS), this.allShards);
   }
 
-  /** Replaces a scribe's disk with a blank one, by the same steps that an operator would take. */
-  async replaceDisk(id: string): Promise<void> {
-    await this.process(id).killHard();
-    await rm(this.scribes.find((place) => place.id === id)!.directory, { recursive: true, force: true });
-    await this.startNonVoter(id, id);
-    await until(`${id} to be replaced`, async () => {
-      const { code } = await scriptorium('members', 'replace', '--id', id, '--cluster', this.clusterFile);
-      return code === 0 ? true : undefined;
-    });
-  }
-
-  /** Kills a scribe that has been removed from the membership, and deletes its directory. */
-  async forgetScribe(id: string): Promise<void> {
-    await this.process(id).killHard();
-    const at = this.scribes.findIndex((place) => place.id === id);
-    await rm(this.scribes.splice(at, 1)[0]!.directory, { recursive: true });
+  protected scribeOf(id: string): LocalScribe {
+    return this.scribes.find((scribe) => scribe.id === id)!;
   }
 
   /**
@@ -390,12 +365,6 @@ export class Cluster extends LocalCluster {
   abandon(): void {
     for (const server of this.processes.values()) server.kill('SIGKILL');
     if (this.#disk === null) this.#remove();
-  }
-
-  protected startRelays(): void {
-    for (const scribe of this.scribes) this.startRelay(scribe);
-    for (const { id, address, behind } of this.workers)
-      if (behind !== undefined) this.#workerRelays.set(id, this.#relay(address, behind));
   }
 
   protected startRelay({ id, address, behind }: LocalScribe): void {

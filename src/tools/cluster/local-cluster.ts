@@ -1,65 +1,55 @@
 /**
- * A cluster on this machine, with one process for each scribe and each worker. `scriptorium dev`, benchmarks and stress
- * tests use it. A server keeps its ports and its directory across restarts. A server that dies is not restarted
- * automatically, so that its failure can be observed.
+ * The launcher: it starts a cluster on this machine, with a child process for each server or node (layout.ts). `dev`, the
+ * demo, `bench`, `tune`, `stress` and the tests of real processes all use it.
+ *
+ * The servers are started as a user would start them: on blank directories, with the list of their peers. They form the
+ * cluster by themselves. The launcher then writes a cluster file, so that commands can find the cluster. A server that
+ * dies is not restarted automatically, so that its failure can be observed.
  */
 
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
-import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import { MAX_SCRIBES } from '../../core/limits.ts';
+import { randomHex } from '../../base/random.ts';
+import { flagsFor, type ServerSettings } from '../../embed/server-options.ts';
+import type { NodeSettings } from '../../embed/settings.ts';
 import { splitAddress } from '../../net/address.ts';
 import { ANYBODY, scribeStatus, workerStatus } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
-import { type ClusterFile, createCluster, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
-import { makeDirectory } from '../../ops/operator/files/directories.ts';
-import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
+import { Secret } from '../../net/tls/secret.ts';
+import { askForCluster } from '../../ops/bootstrap/reach-cluster.ts';
+import { readClusterFile, writeClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { makeDirectory, OWNER_ONLY } from '../../ops/operator/files/directories.ts';
+import { DEFAULT_DAYS, writeCertificate } from '../../ops/operator/pki/certificates.ts';
+import {
+  clusterFileIn,
+  type FixedPorts,
+  type Layout,
+  type LocalScribe,
+  type LocalWorker,
+  onFixedPorts,
+  type Shape,
+} from './layout.ts';
 import { type ProcessOptions, ServerProcess } from './server-process.ts';
-
-/** The identity and addresses of a server, which stay the same when its process is restarted. */
-interface LocalServer {
-  readonly id: string;
-  /** `host:port` for links and clients. */
-  readonly address: string;
-  /**
-   * `host:port` of the admin server, optionally followed by a path. The status is at `http://${admin}/status`. The port
-   * is opened only with the option `hasAdminPorts`.
-   */
-  readonly admin: string;
-  /** The address at which the server really listens, if a test has put a TCP relay at `address`. Default: `address`. */
-  readonly behind?: string;
-}
-
-export interface LocalScribe extends LocalServer {
-  /** The scribe's data directory. The caller may change it before the scribe starts, to use another disk. */
-  directory: string;
-}
-
-export interface LocalWorker extends LocalServer {
-  /** `host:port` for Redis clients. The port is opened only if `LocalCluster.hasRedisPorts` is true. */
-  readonly redis: string;
-  /** `host:port` for Durable Streams. The port is opened only if `LocalCluster.hasHttpPorts` is true. */
-  readonly http: string;
-  /** The addresses that `dev` gives to an engine. */
-  readonly engine?: readonly string[];
-}
+import { until } from './until.ts';
 
 export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descriptors' | 'foreground'> {
   /** Module of the state machine. Default: the key-value store, with Redis ports. */
   readonly machine?: string | undefined;
   /** With more than 1, the workers serve `machine` as the named machine SHARDED_MACHINE, in this many shards. */
   readonly shards?: number | undefined;
-  /** With `shards`: a JSON file with the settings of `machine`. */
-  readonly settingsFile?: string | undefined;
+  /** The settings of `machine`. */
+  readonly machineSettings?: object | undefined;
+  /** Options of `startNode` for all servers. Separate servers get them as flags. */
+  readonly settings?: ServerSettings & Pick<NodeSettings, 'archive' | 'startEmptyBeside'>;
   /** Whether the state machine has named logs. Default: true if `machine` is `scriptorium/logs`. */
   readonly hasLogs?: boolean;
   /** Whether the servers open their admin ports. They start sooner without them. Default false. */
   readonly hasAdminPorts?: boolean;
-  /** Further flags: `flags` for every server, `scribeFlags` for every scribe, and `workerFlags` for every worker. */
+  /** Further flags for separate servers: `flags` for every server, `scribeFlags` for every scribe, and `workerFlags` for every worker. */
   readonly flags?: readonly string[];
   readonly scribeFlags?: readonly string[];
   readonly workerFlags?: readonly string[];
@@ -74,15 +64,9 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   readonly logPrefix?: string;
 }
 
-export interface Layout {
-  readonly clusterId: string;
-  /** The directory that holds the cluster file. */
-  readonly directory: string;
-  readonly scribes: LocalScribe[];
-  readonly workers: readonly LocalWorker[];
-}
-
 const STOP_TIMEOUT_MILLIS = 10_000;
+/** The application that embeds a node. */
+const NODE_PROGRAM = join(import.meta.dirname, 'node-main.js');
 
 export const SHARDED_MACHINE = 'load';
 
@@ -95,15 +79,17 @@ export const labelOf = (shard: number): string => `${SHARDED_MACHINE}/${shard - 
 
 export const shardFlagsOf = (shard: number): readonly string[] => (shard === 0 ? [] : ['--shard', labelOf(shard)]);
 
-export const scribeName = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
-export const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
-
 export class LocalCluster {
-  clusterId: string;
+  /** Empty until the cluster has formed. */
+  clusterId = '';
+  readonly shape: Shape;
   readonly directory: string;
   readonly clusterFile: string;
   readonly scribes: LocalScribe[];
   workers: readonly LocalWorker[];
+  /** The list of peers that servers get from their next start on, unless `ownPeers` has a list for them. */
+  peers: readonly string[];
+  readonly ownPeers = new Map<string, readonly string[]>();
   /** The process last started under each name. */
   readonly processes = new Map<string, ServerProcess>();
   /** The script that servers run from their next start on. */
@@ -115,8 +101,9 @@ export class LocalCluster {
   shard = 0;
 
   /** Starts no server. Call `startAll` for that. */
-  constructor({ clusterId, directory, scribes, workers }: Layout, options: ServerOptions) {
-    this.clusterId = clusterId;
+  constructor({ shape, directory, scribes, workers }: Layout, options: ServerOptions) {
+    this.shape = shape;
+    this.peers = scribes.map(({ address }) => address);
     this.directory = directory;
     this.clusterFile = clusterFileIn(directory);
     this.scribes = scribes;
@@ -125,13 +112,19 @@ export class LocalCluster {
     this.options = options;
   }
 
+  /** The directory with the operator's certificate, if the cluster has certificates. */
+  get tls(): string | undefined {
+    const directory = join(this.directory, 'tls');
+    return existsSync(directory) ? directory : undefined;
+  }
+
   /**
    * Whether the workers serve HTTP. They do so only if the state machine has named logs. In a cluster with
    * certificates, they also need the flag `--http-tokens`.
    */
   get hasHttpPorts(): boolean {
     const { machine, workerFlags = [] } = this.options;
-    const isOpen = !existsSync(join(this.directory, 'tls'));
+    const isOpen = this.tls === undefined;
     return (
       this.shards.length === 1 &&
       (this.options.hasLogs ?? machine === 'scriptorium/logs') &&
@@ -175,38 +168,48 @@ export class LocalCluster {
     return results;
   }
 
-  /** Starts all scribes, and then the given workers. */
+  /**
+   * Starts all scribes, and then the given workers. If one fails, the others may wait for it, so the caller must stop
+   * the cluster.
+   */
   async startAll(workers = this.workers): Promise<void> {
-    await allEnded(this.scribes.map(({ id }) => this.startScribe(id)));
+    await Promise.all(this.scribes.map(({ id }) => this.startScribe(id)));
+    if (!existsSync(this.clusterFile)) await this.#writeClusterFile();
+    this.clusterId = (await readClusterFile(this.clusterFile)).clusterId;
     await this.startWorkers(workers);
   }
 
   async startWorkers(workers: readonly LocalWorker[]): Promise<void> {
-    await allEnded(workers.map(({ id }) => this.startWorker(id)));
+    await Promise.all(workers.map(({ id }) => this.startWorker(id)));
   }
 
-  async startScribe(id: string, moreFlags: readonly string[] = []): Promise<void> {
+  /** Resolves when the scribe runs. On a blank directory, it first waits for its peers. */
+  async startScribe(id: string): Promise<void> {
+    if (this.shape === 'nodes') return await this.#startNode(id);
     const scribe = this.scribes.find((it) => it.id === id)!;
-    const { scribeFlags = [] } = this.options;
-    await this.launch(id, [
-      'scribe',
-      '--dir',
-      scribe.directory,
-      ...this.#addressFlags(scribe),
-      ...moreFlags,
+    const { settings = {}, scribeFlags = [] } = this.options;
+    // A formatted directory has its id, and version 0.3.0 would refuse the flag.
+    const isBlank = !existsSync(join(scribe.directory, 'IDENTITY'));
+    await this.#launch(id, [
+      ...['scribe', '--dir', scribe.directory, ...(isBlank ? ['--id', id] : []), ...this.#networkFlags(scribe)],
+      ...flagsFor('scribe', settings),
       ...scribeFlags,
     ]);
   }
 
+  /** Resolves when the worker runs. It first waits until a scribe answers. */
   async startWorker(id: string, nodeFlags = this.options.workerNodeFlags ?? []): Promise<void> {
+    if (this.shape === 'nodes') return await this.#startNode(id);
     const worker = this.workers.find((it) => it.id === id)!;
-    const { workerFlags = [], flagsOf } = this.options;
+    const { settings = {}, workerFlags = [], flagsOf } = this.options;
     const args = [
-      ...['worker', '--cluster', this.clusterFile, '--id', id, ...this.#addressFlags(worker)],
+      ...['worker', '--id', id, ...this.#networkFlags(worker), ...this.#certificateFlags(id)],
       ...this.#machineFlags(worker),
       ...(this.hasHttpPorts ? ['--http', worker.http] : []),
+      ...flagsFor('worker', settings),
+      ...archiveFlags(settings),
     ];
-    await this.launch(id, [...args, ...workerFlags, ...(flagsOf?.(id, worker) ?? [])], nodeFlags);
+    await this.#launch(id, [...args, ...workerFlags, ...(flagsOf?.(id, worker) ?? [])], nodeFlags);
   }
 
   /** The process last started for this scribe or worker. */
@@ -236,38 +239,109 @@ export class LocalCluster {
       await Promise.all(servers.flatMap(({ id }) => this.processes.get(id) ?? []).map(stopOrKill));
   }
 
-  protected async launch(name: string, args: readonly string[], ownNodeFlags: readonly string[] = []): Promise<void> {
+  #launch(name: string, args: readonly string[], ownNodeFlags: readonly string[] = []): Promise<void> {
     const nodeFlags = [...(this.options.nodeFlags ?? []), ...ownNodeFlags];
     const { flags = [], descriptors, foreground, logDirectory, logPrefix = '' } = this.options;
     const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${logPrefix}${name}.log`);
-    const { program, node, directory: runtimeDirectory } = this;
+    const { node, directory: runtimeDirectory } = this;
+    const program = this.shape === 'nodes' ? NODE_PROGRAM : this.program;
     const options = { name, nodeFlags, descriptors, foreground, logFile, program, node, runtimeDirectory };
-    this.processes.set(name, await ServerProcess.start([...args, ...flags], options));
+    const server = new ServerProcess([...args, ...flags], options);
+    this.processes.set(name, server);
+    return server.ready;
   }
 
-  #addressFlags({ address, behind, admin }: LocalServer): readonly string[] {
+  /** Starts a node, unless it is running or starting already. */
+  #startNode(id: string): Promise<void> {
+    if (this.processes.get(id)?.running === true) return this.process(id).ready;
+    const { address, behind: listen, directory } = this.scribes.find((it) => it.id === id)!;
+    const { machine, machineSettings, shards, settings } = this.options;
+    if (!existsSync(this.#secretFile)) writeFileSync(this.#secretFile, randomHex(32), { mode: OWNER_ONLY });
+    const own = {
+      directory,
+      address,
+      listen,
+      peers: this.ownPeers.get(id) ?? this.peers,
+      secretFile: this.#secretFile,
+      machine: {
+        module: machine === undefined ? KEY_VALUE_STORE.module : pathToFileURL(machine),
+        settings: machineSettings,
+      },
+      shards,
+      http: splitAddress(this.workers.find((it) => it.id === id)!.http).port,
+    };
+    return this.#launch(id, [JSON.stringify({ ...settings, ...own })]);
+  }
+
+  get #secretFile(): string {
+    return join(this.directory, 'secret');
+  }
+
+  /** Asks the scribes which cluster they have formed. For nodes, also derives the operator's certificate from the secret. */
+  async #writeClusterFile(): Promise<void> {
+    const secret = this.shape === 'nodes' ? await Secret.read(this.#secretFile) : null;
+    const { security, release } = await openSecurity(secret === null ? this.tls : undefined);
+    try {
+      const { file } = await until('the scribes to answer', () =>
+        askForCluster(this.peers, secret ?? security).catch(() => undefined),
+      );
+      if (secret !== null) {
+        const name = { clusterId: file.clusterId, role: 'admin', id: 'operator' } as const;
+        makeDirectory(join(this.directory, 'tls'));
+        await writeCertificate(this.tls!, await secret.issue({ name, hosts: [], days: DEFAULT_DAYS }));
+      }
+      await writeClusterFile(this.clusterFile, file);
+    } finally {
+      secret?.close();
+      release();
+    }
+  }
+
+  #networkFlags({ id, address, behind, admin }: LocalScribe | LocalWorker): readonly string[] {
     return [
-      ...(behind === undefined ? ['--listen', address] : ['--listen', behind, '--advertise', address]),
+      ...[
+        '--peers',
+        (this.ownPeers.get(id) ?? this.peers).join(),
+        '--listen',
+        behind ?? address,
+        '--advertise',
+        address,
+      ],
       ...(this.options.hasAdminPorts === true ? ['--admin', admin] : []),
     ];
   }
 
+  /** Throws BAD_OPTION if the worker would wait in vain, because it lacks the certificate that the scribes require. */
+  #certificateFlags(workerId: string): readonly string[] {
+    const own = join(this.directory, workerId, 'tls');
+    if (existsSync(own)) return ['--tls', own];
+    if (this.tls === undefined || existsSync(join(this.tls, 'optional'))) return [];
+    const remedy = `make it with \`scriptorium certificate worker ${workerId}\``;
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `this cluster requires certificates, but there is none in ${own}; ${remedy}`,
+    );
+  }
+
   #machineFlags({ redis }: LocalWorker): readonly string[] {
-    const { machine, shards = 1, settingsFile } = this.options;
+    const { machine, machineSettings, shards = 1 } = this.options;
+    const settings = machineSettings && JSON.stringify(machineSettings);
     if (shards === 1 && this.hasRedisPorts) return ['--resp', redis];
-    if (shards === 1) return machine === undefined ? [] : ['--machine', machine];
-    const settings = settingsFile === undefined ? '' : `,settings=${settingsFile}`;
+    if (shards === 1) return [...flag('--machine', machine), ...flag('--machine-settings', settings)];
+    // `--serve` separates its fields with commas, so it takes the settings only from a file.
+    const file = join(this.directory, 'machine-settings.json');
+    if (settings !== undefined && !existsSync(file)) writeFileSync(file, settings);
+    const module = machine ?? fileURLToPath(KEY_VALUE_STORE.module);
     return [
       '--serve',
-      `${SHARDED_MACHINE}=${machine ?? fileURLToPath(KEY_VALUE_STORE.module)},shards=${shards}${settings}`,
+      `${SHARDED_MACHINE}=${module},shards=${shards}${settings === undefined ? '' : `,settings=${file}`}`,
     ];
   }
 
   /** Asks a server for the status of `shard` as a client would, but avoids any relay. */
   async #statusByLink(place: LocalScribe | LocalWorker): Promise<ScribeStatus | WorkerStatus | null> {
     const { shard } = this;
-    const tls = join(this.directory, 'tls');
-    const { security, release } = await openSecurity(existsSync(tls) ? tls : undefined);
+    const { security, release } = await openSecurity(this.tls);
     const ask = 'directory' in place ? scribeStatus : workerStatus;
     const { behind, address } = this.scribes.find(({ id }) => id === place.id) ?? place;
     return await ask(behind ?? address, { ...ANYBODY, security, shard }).finally(release);
@@ -276,7 +350,7 @@ export class LocalCluster {
   async #status<T>(place: LocalScribe | LocalWorker): Promise<T | undefined> {
     try {
       // An admin server has only the status of shard 0.
-      const hasPage = this.options.hasAdminPorts === true && this.shard === 0;
+      const hasPage = (this.options.hasAdminPorts === true || this.shape === 'nodes') && this.shard === 0;
       return ((await (hasPage ? statusPageOf(place) : this.#statusByLink(place))) as T | null) ?? undefined;
     } catch {
       return undefined;
@@ -284,40 +358,45 @@ export class LocalCluster {
   }
 }
 
-async function statusPageOf({ admin }: LocalServer): Promise<unknown> {
+async function statusPageOf({ admin }: LocalScribe | LocalWorker): Promise<unknown> {
   // The timeout is needed because a frozen process accepts the connection and never answers.
   const response = await fetch(`http://${admin}/status`, { signal: AbortSignal.timeout(1_000) });
   return await response.json();
 }
 
-export interface LocalClusterOptions
-  extends Pick<
-    ServerOptions,
-    'machine' | 'shards' | 'hasLogs' | 'hasAdminPorts' | 'flags' | 'workerFlags' | 'flagsOf'
-  > {
-  readonly directory: string;
-  /** Scribes use ports from `basePort` + 1 on, workers from `basePort` + 20 on. Default 7100 for a new cluster. */
-  readonly basePort?: number | undefined;
-  /** Number of scribes. Default 3 for a new cluster. */
-  readonly scribes?: number | undefined;
-  readonly workers: number;
-  /** Whether scribes may store data on a file system without direct I/O (O_DIRECT). */
-  readonly allowBuffered?: boolean;
+/** Returns the arguments that pass a flag on to a server, or none if `value` is undefined. */
+export const flag = (name: string, value: number | string | undefined): readonly string[] =>
+  value === undefined ? [] : [name, `${value}`];
+
+function archiveFlags({
+  archive = {},
+  startEmptyBeside = [],
+}: NonNullable<ServerOptions['settings']>): readonly string[] {
+  const { url, keyFile, retentionDays, tiering, readOnly } = archive;
+  return [
+    ...flag('--archive', url),
+    ...flag('--archive-key', keyFile),
+    ...flag('--archive-days', retentionDays),
+    ...flag('--archive-tiering', tiering === undefined ? undefined : tiering ? 'on' : 'off'),
+    ...(readOnly === true ? ['--archive-read-only'] : []),
+    ...startEmptyBeside.flatMap((id) => flag('--start-empty-beside', id)),
+  ];
 }
 
-const HOST = '127.0.0.1';
-const DEFAULT_BASE_PORT = 7100;
-const DEFAULT_SCRIBES = 3;
-const FIRST_WORKER_PORT = 20;
-/**
- * The admin port of the first scribe, as an offset from the base port. The scribes' admin ports (25, 35, …) lie in the
- * gaps between the workers' ports (20 to 24, 30 to 34, …).
- */
-const FIRST_SCRIBE_ADMIN_PORT = 25;
-const PORT_STEP = 10;
-export const MAX_LOCAL_WORKERS = 16;
+export interface LocalClusterOptions extends FixedPorts, Omit<ServerOptions, 'foreground' | 'logDirectory'> {
+  /** The directory of the cluster. It is created if it is missing. The servers' output goes to its folder `logs`. */
+  readonly directory: string;
+}
 
-/** Starts the cluster that the directory holds, or a new one, on fixed ports. The caller must stop it. */
+/** Opens the cluster that the directory holds, or lays out a new one, on fixed ports. Starts no server. */
+export async function openLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
+  const layout = await onFixedPorts(options.directory, options);
+  const logDirectory = join(options.directory, 'logs');
+  for (const directory of [options.directory, logDirectory]) makeDirectory(directory);
+  return new LocalCluster(layout, { ...options, logDirectory, foreground: true });
+}
+
+/** Like `openLocalCluster`, and starts all servers. The caller must stop them. */
 export async function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
   const cluster = await openLocalCluster(options);
   try {
@@ -328,58 +407,3 @@ export async function startLocalCluster(options: LocalClusterOptions): Promise<L
   }
   return cluster;
 }
-
-/** Opens the cluster that the directory holds, or makes a new one. Starts no server. */
-export async function openLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
-  const { directory, allowBuffered = false } = options;
-  const file = await openOrCreate(options);
-  const at = (offset: number, position: number): string =>
-    `${HOST}:${basePortOf(file) + offset + position * PORT_STEP}`;
-  const scribes = file.scribes.map(({ scribeId: id, address }, position) => {
-    return { id, address, admin: at(FIRST_SCRIBE_ADMIN_PORT, position), directory: join(directory, id) };
-  });
-  const workers = Array.from({ length: options.workers }, (_, position) => ({
-    id: `w${position + 1}`,
-    address: at(FIRST_WORKER_PORT, position),
-    redis: at(FIRST_WORKER_PORT + 1, position),
-    admin: at(FIRST_WORKER_PORT + 2, position),
-    http: at(FIRST_WORKER_PORT + 4, position),
-    engine: [at(FIRST_WORKER_PORT + 1, position), at(FIRST_WORKER_PORT + 3, position)],
-  }));
-  const logDirectory = join(directory, 'logs');
-  makeDirectory(logDirectory);
-  const scribeFlags = allowBuffered ? ['--allow-buffered'] : [];
-  const layout = { clusterId: file.clusterId, directory, scribes, workers };
-  return new LocalCluster(layout, { ...options, scribeFlags, logDirectory, foreground: true });
-}
-
-const basePortOf = (cluster: ClusterFile): number => splitAddress(cluster.scribes[0]!.address).port - 1;
-
-async function openOrCreate(options: LocalClusterOptions): Promise<ClusterFile> {
-  const { directory, basePort, scribes, allowBuffered = false } = options;
-  const path = clusterFileIn(directory);
-  if (existsSync(path)) {
-    const cluster = await readClusterFile(path);
-    if (scribes !== undefined && scribes !== cluster.scribes.length)
-      throw new ScriptoriumError('BAD_OPTION', `${path} has ${cluster.scribes.length} scribes, not ${scribes}`);
-    if (basePort !== undefined && basePort !== basePortOf(cluster))
-      throw new ScriptoriumError(
-        'BAD_OPTION',
-        `${path} was made with base port ${basePortOf(cluster)}, not ${basePort}`,
-      );
-    return cluster;
-  }
-  const count = Math.min(scribes ?? DEFAULT_SCRIBES, MAX_SCRIBES);
-  const cluster = createCluster(
-    Array.from({ length: count }, (_, position) => ({
-      scribeId: scribeName(position),
-      address: `${HOST}:${(basePort ?? DEFAULT_BASE_PORT) + 1 + position}`,
-    })),
-  );
-  await makeCluster(directory, cluster, { allowBuffered });
-  return cluster;
-}
-
-/** Returns the flags that pass the state machine's settings to a worker. */
-export const settingsFlags = (settings: object | undefined): string[] =>
-  settings === undefined ? [] : ['--machine-settings', JSON.stringify(settings)];

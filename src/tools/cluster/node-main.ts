@@ -1,6 +1,6 @@
 /**
- * A test application for `scriptorium stress`. It embeds a node, and forwards HTTP requests to that node.
- * node-cluster.ts starts this program, and passes the options as JSON in the first argument. The HTTP server has no
+ * The application of a local cluster of nodes. It embeds a node, and forwards HTTP requests to that node.
+ * local-cluster.ts starts this program, and passes the options as JSON in the first argument. The HTTP server has no
  * authentication, so it listens on loopback only.
  */
 import { readFileSync, writeSync } from 'node:fs';

@@ -64,6 +64,8 @@ export const environment = (): NodeJS.ProcessEnv =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(SCRIPTORIUM_|NODE_TEST_)/.test(name)));
 
 export class ServerProcess {
+  /** Resolves when the server is ready, or rejects with its error if it exits first. The caller must await it. */
+  readonly ready: Promise<void>;
   readonly exited: Promise<Exit>;
   readonly #child: ChildProcess;
   readonly #log: number;
@@ -72,7 +74,8 @@ export class ServerProcess {
   /** The output at the time when the process exited. Null while the process runs. */
   #lastOutput: string | null = null;
 
-  private constructor(args: readonly string[], options: ProcessOptions) {
+  /** Starts `scriptorium ARGS`. */
+  constructor(args: readonly string[], options: ProcessOptions) {
     const { nodeFlags = [], program = PROGRAM, descriptors, logFile, within = [], foreground = false } = options;
     this.#log = logFile === undefined ? openUnnamedFile() : openSync(logFile, 'a+');
     this.#logStart = fstatSync(this.#log).size;
@@ -103,14 +106,16 @@ export class ServerProcess {
       this.#lastOutput = this.output;
       closeSync(this.#log);
     });
+    const announced = new Promise<null>((resolve) => child.once('message', () => resolve(null)));
+    this.ready = Promise.race([announced, this.exited]).then((exit) => {
+      if (exit !== null) throw startFailure(options.name ?? args[0], exit, this.output, logFile);
+    });
   }
 
   /** Starts `scriptorium ARGS`. Resolves when the server is ready, or rejects with its error if it exits. */
   static async start(args: readonly string[], options: ProcessOptions = {}): Promise<ServerProcess> {
     const server = new ServerProcess(args, options);
-    const ready = new Promise<null>((resolve) => server.#child.once('message', () => resolve(null)));
-    const exit = await Promise.race([ready, server.exited]);
-    if (exit !== null) throw startFailure(options.name ?? args[0], exit, server.output, options.logFile);
+    await server.ready;
     return server;
   }
 

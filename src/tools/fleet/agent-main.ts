@@ -1,7 +1,7 @@
 /**
  * The agent: a short-lived program that the `fleet` commands run on a host over ssh. It takes the name of a request and
  * its JSON argument from the command line, and prints the word "answer" and the result as JSON. agent.ts defines the
- * requests. The agent runs in the fleet's folder on that host, and only `format` and `restore` write to the disk.
+ * requests. The agent runs in the fleet's folder on that host, and only `restore` writes to the disk.
  */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
@@ -41,15 +41,10 @@ const answers: Questions = {
     return null;
   },
   reach: ({ targets }) => Promise.all(targets.map(whyNotReached)),
-  answers: async ({ address }) => (await import('./cluster-checks.ts')).untilAnswers(address),
+  cluster: async ({ peers, waitMillis }) => (await import('./cluster-checks.ts')).clusterOf(peers, waitMillis),
   health: async ({ workers, waitMillis }) => (await import('./cluster-checks.ts')).whyNotHealthy(workers, waitMillis),
   contents: async ({ workers }) => (await import('./cluster-checks.ts')).contentsOf(workers),
   emptyStart: async (question) => (await import('./archive-steps.ts')).emptyStart(question),
-  async format({ scribeId, directory }) {
-    const { formatScribe, readClusterFile } = await import('../../ops/operator/files/cluster-file.ts');
-    await formatScribe(await readClusterFile('cluster.json'), scribeId, directory);
-    return null;
-  },
   restore: async (question) => (await import('./archive-steps.ts')).restore(question),
 };
 

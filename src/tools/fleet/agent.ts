@@ -2,10 +2,12 @@
  * Runs checks and other requests ("questions") on a host of a fleet. They run there because the operator's machine may
  * be unable to reach the cluster's ports. `ask` starts the agent (agent-main.ts) over ssh, and parses its answer.
  *
- * The host may have another version of the agent, so you may add questions but must never change an existing one.
+ * The host may have another version of the agent, so you may add or remove questions, but must never change one.
  */
+
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Restored } from '../../ops/operator/archive/restore.ts';
+import type { ClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import type { ScribeLocation } from '../../ops/operator/offline/new-scribes.ts';
 import { type Host, outputOf, type ProgramOptions } from './host.ts';
 
@@ -21,8 +23,8 @@ export interface Questions {
   listen(question: { readonly ports: readonly number[]; readonly greeting: string }): Promise<null>;
   /** Connects to each target. Returns null for each that was reached, and the reason for each that was not. */
   reach(question: { readonly targets: readonly Target[] }): Promise<readonly (string | null)[]>;
-  /** Waits up to half a minute until the scribe at this address answers. */
-  answers(question: { readonly address: string }): Promise<null>;
+  /** Returns the cluster file of the cluster that these scribes form. Returns null if none has formed within `waitMillis`. */
+  cluster(question: { readonly peers: readonly string[]; readonly waitMillis: number }): Promise<ClusterFile | null>;
   /**
    * Waits until the cluster is healthy enough for one server to be stopped, and then returns null. After `waitMillis`,
    * returns a description of the problem that remains.
@@ -35,8 +37,6 @@ export interface Questions {
    * history of earlier clusters, the operator must confirm each of them by its id. `confirmed` has those ids.
    */
   emptyStart(question: { readonly url: string; readonly confirmed: readonly string[] }): Promise<string | null>;
-  /** Formats this host's scribe as a first member of the new, empty cluster. No server may have run before. */
-  format(question: ScribeLocation): Promise<null>;
   /** Creates this host's scribe from an archive. Meanwhile, prints lines that begin with the word `progress`. */
   restore(question: {
     readonly url: string;

@@ -6,14 +6,14 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { openSecurity } from '../../net/security.ts';
-import { awaitStart, type Contacts, findLeader } from '../../ops/operator/control/members.ts';
-import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { askForCluster } from '../../ops/bootstrap/reach-cluster.ts';
+import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
+import { type ClusterFile, contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { checkHealth } from '../../ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import { foreignData } from './foreign-data.ts';
 
 const POLL_MILLIS = 400;
-const START_MILLIS = 30_000;
 
 async function contactsWith(workers: readonly string[]): Promise<Contacts> {
   const file = await readClusterFile('cluster.json');
@@ -21,9 +21,13 @@ async function contactsWith(workers: readonly string[]): Promise<Contacts> {
   return { clusterId: file.clusterId, security, scribes: contactsOf(file), workers };
 }
 
-/** Waits up to 30 seconds until the scribe at `address` answers a status request. */
-export async function untilAnswers(address: string): Promise<null> {
-  await awaitStart([address], await contactsWith([]), START_MILLIS);
+/** Waits until the peers have formed a cluster, and describes it. Resolves to null if they have not after `waitMillis`. */
+export async function clusterOf(peers: readonly string[], waitMillis: number): Promise<ClusterFile | null> {
+  const { security } = await openSecurity('tls');
+  for (const end = performance.now() + waitMillis; performance.now() < end; await pause(POLL_MILLIS)) {
+    const found = await askForCluster(peers, security).catch(() => null);
+    if (found !== null) return found.file;
+  }
   return null;
 }
 

@@ -9,8 +9,7 @@ import { createFile, replaceFile } from '../../ops/operator/files/directories.ts
 
 /**
  * The life cycle of a fleet:
- * - `preparing`: no server has ever been started. Only in this phase may a scribe be formatted as a voter, because a
- *   scribe that has already run would forget its votes and its log (rule R26).
+ * - `preparing`: no server has ever been started, so the fleet holds no data.
  * - `formed`: servers may have been started.
  * - `removing`: `fleet down` has begun.
  */

@@ -1,6 +1,8 @@
 /** Checks which servers of a fleet are running, and waits until the cluster is healthy. */
+
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
+import type { ClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { ask } from './agent.ts';
 import { type Fleet, filesOf, type Server } from './fleet.ts';
 import { type Host, lastLines, onEach, type Progress } from './host.ts';
@@ -50,6 +52,19 @@ export async function assertRunning(fleet: Fleet): Promise<void> {
  */
 export const whyNotHealthy = (fleet: Fleet, host: Host): Promise<string | null> =>
   ask(host, 'health', { workers: workersOf(fleet), waitMillis: ROUND_MILLIS });
+
+/** Waits until the scribes have formed their cluster, and returns its cluster file. Rejects as `untilHealthy` does. */
+export async function untilFormed(fleet: Fleet, host: Host, progress: Progress): Promise<ClusterFile> {
+  const peers = fleet.scribes.map(({ address }) => address);
+  const end = performance.now() + TIMEOUT_MILLIS;
+  for (;;) {
+    const file = await ask(host, 'cluster', { peers, waitMillis: ROUND_MILLIS });
+    if (file !== null) return file;
+    await assertRunning(fleet);
+    if (performance.now() > end) throw new ScriptoriumError('DEADLINE_EXCEEDED', 'the scribes have formed no cluster');
+    progress(host, 'waiting for the scribes to form the cluster');
+  }
+}
 
 /** Waits until the cluster is healthy. Rejects as soon as any server is not running, or after three minutes. */
 export async function untilHealthy(fleet: Fleet, host: Host, progress: Progress): Promise<void> {

@@ -101,7 +101,7 @@ export const useRelease = (fleet: Fleet, host: Host, name: string): string =>
  */
 export async function putFiles(fleet: Fleet, host: Host): Promise<void> {
   const servers = fleet.serversOn(host);
-  const copied = ['cluster.json', ...fleet.workerFiles];
+  const copied = [...(fleet.hasFormed ? ['cluster.json'] : []), ...fleet.workerFiles];
   for (const folder of ['tls', ...servers.map(({ id }) => `${id}/tls`)])
     copied.push(...(await readdir(join(fleet.home, folder))).map((name) => `${folder}/${name}`));
   const launcher = host.path('scriptorium');

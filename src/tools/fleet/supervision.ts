@@ -43,17 +43,17 @@ NoNewPrivileges=yes
 WantedBy=multi-user.target
 `;
 
-function commandLineOf({ file, hosts }: Fleet, server: Server): readonly string[] {
+function commandLineOf({ file, hosts, scribes, hasFormed }: Fleet, server: Server): readonly string[] {
   const { id, role, host, address, directory } = server;
   const { release } = filesOf(server);
-  const cluster = host.path('cluster.json');
   const zone = file.zones?.[hosts.indexOf(host)];
   const own = Object.entries(file.workerFlags ?? {}).map(
     ([flag, value]) => `${flag}=${flag === '--http' ? addressOf(host.entry.listen, Number(value)) : value}`,
   );
   return [
     ...[`${release}/node`, `${release}/${PROGRAM}`, role, '--config', `${release}/settings.toml`],
-    ...(role === 'scribe' ? ['--dir', directory] : ['--id', id, '--cluster', cluster, ...own]),
+    ...['--peers', scribes.map((scribe) => scribe.address).join(), '--tls', `${directory}/tls`],
+    ...(role === 'scribe' ? ['--dir', directory, ...(hasFormed ? ['--never-form'] : [])] : ['--id', id, ...own]),
     ...(zone === undefined ? [] : ['--zone', zone]),
     ...['--listen', addressOf(host.entry.listen, splitAddress(address).port), '--advertise', address],
   ];
@@ -96,8 +96,8 @@ stop)
  * its start time and the kernel's boot id. The script stores these three values as the target of a symbolic link,
  * because a symbolic link can be created even on a full disk.
  *
- * A scribe that is given the cluster file and has lost its journal starts as a non-voter with a new identity (R26). The
- * script gives that file in a variable, not as a flag, because it must also start an earlier release without that flag.
+ * Once the cluster has formed, its scribes get `--never-form`. If all journals were lost, the scribes would otherwise form
+ * a new, empty cluster.
  *
  * A worker counts its crashes in its RUNTIME_DIRECTORY. That is the fleet's folder, so `fleet down` leaves nothing.
  */
@@ -122,7 +122,6 @@ run)
   [ ! -f ${log} ] || [ "$(wc -c < ${log})" -lt ${MAX_LOG_BYTES} ] || mv -f ${log} ${`${log}.old`}
   ulimit -n "$(ulimit -H -n)" 2>/dev/null
   export ${`${PROCESS_MARK}=${fleet.file.fleetId}`}
-  export ${`SCRIPTORIUM_SCRIBE_CLUSTER=${host.path('cluster.json')}`}
   export ${`RUNTIME_DIRECTORY=${host.root}`}
   exec ${[...commandLineOf(fleet, server), ...moreFlags]} >> ${log} 2>&1 ;;`,
     host.entry.usesSystemd ? underSystemd(unitNameOf(fleet, server)) : inBackground(host.entry.user),

@@ -2,11 +2,10 @@
  * Implements `fleet up`, which installs and starts a cluster over ssh, with one scribe and one worker on each host.
  * Running it again completes an interrupted installation, or starts servers that have stopped.
  *
- * Once any server has been started, `fleet up` must never again format a scribe as a voter. That scribe may have voted
- * before, and formatting would erase its votes (rule R26). So `fleet.json` records a phase, which changes from
- * `preparing` to `formed` before the first server starts. In a formed fleet, a scribe that has lost its journal can
- * only be replaced, through a membership change.
+ * The servers get the list of their peers, and form the cluster by themselves, as any others do. A scribe that has lost its
+ * journal rejoins in the same way. The cluster file is written afterwards, so that other commands can find the cluster.
  */
+
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,6 +13,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { randomHex } from '../../base/random.ts';
 import { addressOf } from '../../net/address.ts';
+import { newRealm } from '../../net/tls/certified-name.ts';
 import { checkSdkFor } from '../../ops/archive/store/s3-sdk.ts';
 import { describePoint } from '../../ops/operator/archive/error-messages.ts';
 import {
@@ -37,8 +37,8 @@ import { ask } from './agent.ts';
 import { clearHost, removeFleet } from './down.ts';
 import { Fleet } from './fleet.ts';
 import { createFleetFile, type FleetFile, fleetFileIn, readFleetFile } from './fleet-file.ts';
-import { statesOn, untilHealthy } from './health.ts';
-import { type Host, onEach, outputOf, type Progress, withOutcome } from './host.ts';
+import { statesOn, untilFormed, untilHealthy } from './health.ts';
+import { type Host, onEach, type Progress, withOutcome } from './host.ts';
 import { bringRelease, installUnits, makeFolder, putFiles, useRelease } from './install.ts';
 import { type HostFacts, probe } from './probe.ts';
 import { type Release, releasesFor } from './release.ts';
@@ -90,6 +90,7 @@ async function plan(options: UpOptions): Promise<FleetFile> {
   if (addresses.length > 0 && addresses.length !== hosts.length)
     throw badOption('--addresses must have one address for each host');
   if (zones.length > 0 && zones.length !== hosts.length) throw badOption('--zones must have one zone for each host');
+  const confirmed = options.startEmptyBeside.join();
   const other = (existsSync(home) ? await readdir(home) : []).find((name) =>
     /^(?:cluster\.json|ca|tls|files|[a-o]|w\d+)$/.test(name),
   );
@@ -108,7 +109,7 @@ async function plan(options: UpOptions): Promise<FleetFile> {
     ...(from !== undefined && { from }),
     ...(hold && { hold }),
     zones,
-    workerFlags,
+    workerFlags: { ...workerFlags, ...(confirmed !== '' && { '--start-empty-beside': confirmed }) },
     hosts: hosts.map((name, at) => ({ name, address: addresses[at] ?? '', listen: '', user: '', usesSystemd: false })),
   };
 }
@@ -205,8 +206,8 @@ async function findAddresses(fleet: Fleet, candidates: readonly (readonly string
   }
 }
 
-/** Determines the hosts' addresses, records them in `fleet.json`, and writes the cluster file. */
-async function makeClusterFile({ fleet, facts, progress }: Work): Promise<void> {
+/** Determines the hosts' addresses, and records them in `fleet.json`. */
+async function chooseAddresses({ fleet, facts, progress }: Work): Promise<void> {
   const ownAddresses = (host: Host): readonly string[] => facts.get(host)!.addresses;
   const candidates = fleet.hosts.map((host) => (host.address === '' ? ownAddresses(host) : [host.address]));
   for (const [at, address] of (await findAddresses(fleet, candidates)).entries()) {
@@ -216,8 +217,14 @@ async function makeClusterFile({ fleet, facts, progress }: Work): Promise<void> 
     progress(host, `all hosts reach it at ${address}`);
   }
   await fleet.save('preparing');
-  const scribes = fleet.scribes.map(({ id, address }) => ({ scribeId: id, address }));
-  await writeClusterFile(fleet.clusterFile, createCluster(scribes));
+}
+
+const membersOf = ({ scribes }: Fleet) => scribes.map(({ id, address }) => ({ scribeId: id, address }));
+
+/** Returns the id that the fleet's certificates name: that of its earlier ones, of a restored cluster, or a new realm. */
+async function certifiedIdOf(fleet: Fleet): Promise<string> {
+  const known = await certificateAt(join(fleet.home, fleet.scribes[0]!.id, 'tls'));
+  return known?.name.clusterId ?? (fleet.hasFormed ? (await readClusterFile(fleet.clusterFile)).clusterId : newRealm());
 }
 
 /** Creates the certificates that are missing, and renews those that expire soon. */
@@ -225,7 +232,7 @@ async function certifyAll(fleet: Fleet): Promise<void> {
   const { home } = fleet;
   // No certificate can be issued if the operator has moved the certificate authority away to a safer place.
   if (fleet.file.phase === 'formed' && !hasAuthority(join(home, 'ca'))) return;
-  const cluster = await readClusterFile(fleet.clusterFile);
+  const cluster = { clusterId: await certifiedIdOf(fleet), scribes: membersOf(fleet) };
   await certifyCluster(cluster, home, join(home, 'ca'));
   const authority = await Authority.open(join(home, 'ca'));
   for (const { id, role, host } of fleet.servers) {
@@ -235,20 +242,14 @@ async function certifyAll(fleet: Fleet): Promise<void> {
   for (const known of await certificatesBelow(home, authority)) if (await isDue(known)) await renew(authority, known);
 }
 
-/** Formats the scribes of a new, empty cluster, after checking that its archive holds no earlier cluster to restore. */
-async function formatScribes({ fleet, facts, progress }: Work, options: UpOptions): Promise<void> {
+/** Uploads the files of a new, empty cluster, after checking that its archive holds no earlier cluster to restore. */
+async function prepareEmpty({ fleet }: Work, options: UpOptions): Promise<void> {
   const { url } = options.archive;
   await onEach(fleet.hosts.slice(0, 1), async (host) => {
     const why = url === undefined ? null : await ask(host, 'emptyStart', { url, confirmed: options.startEmptyBeside });
     if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', why);
   });
-  await onEach(fleet.hosts, async (host) => {
-    const [{ id, directory }] = fleet.serversOn(host);
-    await putFiles(fleet, host);
-    if (facts.get(host)!.hasJournal) return;
-    progress(host, `formatting scribe ${id}`);
-    await ask(host, 'format', { scribeId: id, directory });
-  });
+  await onEach(fleet.hosts, (host) => putFiles(fleet, host));
 }
 
 /**
@@ -292,10 +293,12 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
   const { fleet, progress } = work;
   try {
     await onEach(fleet.hosts, (host) => install(work, host));
-    if (!existsSync(fleet.clusterFile)) await makeClusterFile(work);
-    await certifyAll(fleet);
+    if (fleet.hosts.some(({ entry }) => entry.listen === '')) await chooseAddresses(work);
     const { from } = fleet.file;
-    await (from === undefined ? formatScribes(work, options) : restoreScribes(work, from, options.archive.keyFile));
+    if (from !== undefined && !fleet.hasFormed)
+      await writeClusterFile(fleet.clusterFile, createCluster(membersOf(fleet)));
+    await certifyAll(fleet);
+    await (from === undefined ? prepareEmpty(work, options) : restoreScribes(work, from, options.archive.keyFile));
   } catch (error) {
     const outcome = await removeFleet(fleet, progress).then(
       () => 'No server was started, and nothing is left on the hosts',
@@ -313,7 +316,7 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
 async function refresh(work: Work, replace: readonly string[]): Promise<void> {
   const { fleet, facts, releaseFor, progress } = work;
   await onEach(fleet.hosts, async (host) => {
-    if (facts.get(host)!.hasJournal || replace.includes(host.name)) return;
+    if (!fleet.hasFormed || facts.get(host)!.hasJournal || replace.includes(host.name)) return;
     const [{ id, directory }] = fleet.serversOn(host);
     const remedy = `mount its disk, or if that is lost, run \`fleet up --replace ${host.name}\``;
     throw new ScriptoriumError('NOT_FORMATTED', `scribe ${id} has no journal in ${directory}: ${remedy}`);
@@ -341,15 +344,10 @@ async function startServers({ fleet, progress }: Work, host: Host): Promise<void
   }
 }
 
-/** Makes the host's new scribe a voter in place of the lost one. The new scribe has been started as a non-voter. */
-async function replaceScribe({ fleet, progress }: Work, host: Host): Promise<void> {
-  const [{ id, address }] = fleet.serversOn(host);
-  // If `fleet up --replace` is repeated, the scribe is a member already. `members replace` accepts that only if the
-  // scribe answers at once: after a wait, it assumes that the lost scribe has come back, and refuses. So wait here.
-  await ask(host, 'answers', { address });
-  const args = ['members', 'replace', '--cluster', 'cluster.json', '--id', id, '--non-voter', address];
-  const finished = await host.scriptorium(args, { onLine: (line) => progress(host, line) });
-  outputOf(`replace scribe ${id}`, finished, 'CHANGE_REFUSED');
+/** Writes the cluster file once the scribes have formed their cluster, and gives the hosts their copies. */
+async function recordCluster({ fleet, progress }: Work): Promise<void> {
+  await writeClusterFile(fleet.clusterFile, await untilFormed(fleet, fleet.hosts[0]!, progress));
+  await onEach(fleet.hosts, (host) => putFiles(fleet, host));
 }
 
 /** Creates, completes or repairs a fleet, and resolves when its cluster is healthy. */
@@ -375,7 +373,7 @@ export async function fleetUp(options: UpOptions): Promise<Fleet> {
   await (isFormed ? refresh(work, replace) : prepare(work, options));
   try {
     await onEach(fleet.hosts, (host) => startServers(work, host));
-    for (const host of replaced) await onEach([host], () => replaceScribe(work, host));
+    if (!fleet.hasFormed) await recordCluster(work);
     await untilHealthy(fleet, fleet.hosts[0]!, progress);
   } catch (error) {
     throw withOutcome(error, 'The fleet is installed: run `fleet logs` for details, and `fleet up` to try again');

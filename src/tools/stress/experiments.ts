@@ -87,9 +87,8 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
   const start = performance.now();
   const cluster = await Cluster.start({
     ...shape,
-    format: { ...SMALL_SEGMENTS, allowBuffered: true },
-    scribeFlags: ['--allow-buffered'],
-    workerFlags: ['--snapshot-log-mib', '0'], // no snapshots, because the final check reads the whole log
+    // There are no snapshots, because the final check reads the whole log.
+    settings: { ...SMALL_SEGMENTS, allowBuffered: true, snapshotLogBytes: 0 },
   });
   try {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });

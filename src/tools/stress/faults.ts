@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
 import type { DiskCondition } from '../cluster/lazy-disk.ts';
-import { NodeCluster } from '../cluster/node-cluster.ts';
+import type { NodeCluster } from '../cluster/node-cluster.ts';
 import { until } from '../cluster/until.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { runCopy } from './archive/copy.ts';
@@ -126,7 +126,7 @@ export const FAULTS = {
       ['all servers', everyone(cluster)],
     ] as const);
     await restart(cluster, ids);
-    return `${cluster instanceof NodeCluster ? 'all nodes' : what}, started again at once`;
+    return `${cluster.shape === 'nodes' ? 'all nodes' : what}, started again at once`;
   },
   pause: async (cluster, random) => {
     const id = await someone(cluster, random);
@@ -235,12 +235,7 @@ export const FAULTS = {
   },
   members: async (cluster, random) => {
     const old = random.pick(idsOf(cluster.scribes));
-    const id = nextName(cluster);
-    const { address } = await cluster.startNonVoter(id);
-    await command(cluster, 'members', 'add', '--non-voter', address);
-    await command(cluster, 'members', 'remove', '--id', old);
-    await cluster.forgetScribe(old);
-    return `scribe ${id} let in, ${old} taken out`;
+    return `scribe ${await cluster.replaceScribe(old)} let in, ${old} taken out`;
   },
   wipe: async (cluster, random) => {
     const id = random.pick(idsOf(cluster.scribes));
@@ -324,7 +319,7 @@ const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
   clock: NO_CLOCK,
   'clock-step': NO_CLOCK,
   'sick-scribe': 'a scribe cannot be paused while the worker in the same process restarts',
-  members: "the members follow the nodes' lists of peers; use replace-host and scale",
+  members: 'it replaces a separate scribe; use replace-host and scale',
   copy: "this tool cannot put a node's thread on another network",
 };
 
@@ -341,9 +336,6 @@ export function whyUnsupported(name: FaultName, isEmbedded: boolean, machine?: U
 
 export const faultsFor = (isEmbedded: boolean, machine?: UserMachine | null): FaultName[] =>
   FAULT_NAMES.filter((name) => whyUnsupported(name, isEmbedded, machine) === null);
-
-/** Returns an unused id for a new scribe: s1, s2 and so on. The initial scribes are a, b and c. */
-const nextName = (cluster: Cluster): string => `s${cluster.nonVoters + 1}`;
 
 /** Waits until each shard has a leader, and all servers have its committed entries. This keeps faults from overlapping. */
 export async function untilCaughtUp(cluster: Cluster): Promise<void> {

@@ -1,5 +1,5 @@
 /** The default target of a stress run: a local cluster that is started for the run, and suffers a series of faults. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
@@ -9,7 +9,7 @@ import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { applicationClient } from '../cluster/application-client.ts';
 import { Cluster, SMALL_SEGMENTS } from '../cluster/cluster.ts';
-import { labelOf, settingsFlags } from '../cluster/local-cluster.ts';
+import { labelOf } from '../cluster/local-cluster.ts';
 import { NodeCluster } from '../cluster/node-cluster.ts';
 import { scratchDirectory } from '../cluster/scratch.ts';
 import type { UserMachine } from '../machine/calls.ts';
@@ -70,6 +70,7 @@ export const EARLY_DATA_BLOBS = { flushMillis: 2000 };
 const flushingOf = ({ hasRecords, hasLogs }: OwnClusterOptions) =>
   hasRecords ? EARLY_DATA_BLOBS : hasLogs ? SMALL_DATA_BLOBS : undefined;
 
+const MIB = 1024 * 1024;
 const SNAPSHOT_LOG_MIB = { frequent: 16, ofAllShards: 256 };
 
 /**
@@ -86,23 +87,19 @@ export const LOGS_AND_STORE = { module: new URL('records/machine.js', import.met
 /** Returns the server options for the run's cluster. A cluster restored from its archive uses them too. */
 function serverOptions(options: OwnClusterOptions, { nodeFlags }: Clocks) {
   const { directory, parentDirectory, program, hasLogs = false, machine, shards = 1 } = options;
-  const flushing = flushingOf(options);
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
-  const settingsFile = shards > 1 && machine?.settings ? join(directory, 'settings.json') : undefined;
-  if (settingsFile !== undefined) writeFileSync(settingsFile, JSON.stringify(machine?.settings));
   return {
-    format: { ...SMALL_SEGMENTS, allowBuffered: true },
-    flags: shards > 1 ? ['--election-timeout-millis', String(SHARDED_ELECTION_MILLIS)] : [],
-    scribeFlags: ['--allow-buffered'],
-    nodeFlags,
+    settings: {
+      ...SMALL_SEGMENTS,
+      allowBuffered: true,
+      flushing: flushingOf(options),
+      ...(shards > 1 && { electionTimeoutMillis: SHARDED_ELECTION_MILLIS }),
+    },
+    machineSettings: machine?.settings,
+    nodeFlags: options.isEmbedded === true ? [] : nodeFlags,
     hasLogs,
     shards,
-    settingsFile,
-    workerFlags: [
-      ...(flushing ? ['--flushing', JSON.stringify(flushing)] : []),
-      ...(shards === 1 ? settingsFlags(machine?.settings) : []),
-    ],
     logDirectory,
     parentDirectory,
     ...(program === undefined ? {} : { program }),
@@ -114,9 +111,7 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
   const servers = serverOptions(options, clocks);
   const snapshotLogMib = snapshotLogMibOf(options, archive !== null);
   const common = {
-    parentDirectory: options.parentDirectory,
-    logDirectory: servers.logDirectory,
-    shards: options.shards,
+    ...servers,
     lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
     machine: (path: string) => {
       if (machine?.canSnapshot === false) return fileURLToPath(machine.module);
@@ -126,25 +121,21 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
       return writeMachine(path, 1);
     },
   };
+  const settings = { ...servers.settings, snapshotLogBytes: snapshotLogMib && snapshotLogMib * MIB };
   if (options.isEmbedded === true) {
-    const archived = archive !== null && { archive: { url: archive } };
-    const snapshots = snapshotLogMib !== undefined && { snapshotLogBytes: snapshotLogMib * 2 ** 20 };
-    const timing = servers.shards > 1 && { electionTimeoutMillis: SHARDED_ELECTION_MILLIS };
-    const settings = { allowBuffered: true, ...timing, ...archived, ...snapshots, flushing: flushingOf(options) };
-    return await NodeCluster.startNodes({ ...common, machineSettings: machine?.settings, settings });
+    const { segmentBytes: _, ...ofNodes } = settings; // nodes keep the default, as an application's would
+    return await NodeCluster.start({
+      ...common,
+      settings: { ...ofNodes, ...(archive !== null && { archive: { url: archive } }) },
+    });
   }
-  // With these flags for an archive, nearly all data blobs soon become cold.
+  // With these options for an archive, nearly all data blobs soon become cold.
+  const tiering = archive !== null && { archive: { url: archive, tiering: true }, maxLocalBytes: MIB };
   return await Cluster.start({
-    ...servers,
     ...common,
     relayed: 'all',
     tls: hasCertificates,
-    scribeFlags: [...servers.scribeFlags, ...(archive === null ? [] : ['--max-local-mib', '1'])],
-    workerFlags: [
-      ...servers.workerFlags,
-      ...(archive === null ? [] : ['--archive', archive, '--archive-tiering', 'on']),
-      ...(snapshotLogMib === undefined ? [] : ['--snapshot-log-mib', String(snapshotLogMib)]),
-    ],
+    settings: { ...settings, ...tiering },
   });
 }
 

@@ -79,7 +79,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
 
   console.log('`up` continues after it was killed, and a repeated `up` changes nothing');
   const first = operator.start(UP);
-  while (!existsSync(local('fleet/cluster.json')) && !first.isOver) await pause(20);
+  while (!existsSync(local('fleet/ca')) && !first.isOver) await pause(20);
   await first.kill();
   const oldCopy = operator.read('fleet/fleet.json');
   await operator.run(UP);

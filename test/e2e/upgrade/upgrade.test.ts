@@ -5,6 +5,7 @@
  *
  * The previous version is built from the history of this repository.
  */
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
@@ -15,6 +16,7 @@ import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
 import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { formatCluster } from '../../harness/formatted.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { rehearseEmbedded } from './embedded.ts';
@@ -122,7 +124,12 @@ async function trimOnOldWorkers(rolling: Rolling, { logs, client }: Caller, curr
 async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
   const { options, workload: make } = MACHINES[machine]!;
   const flagsOf = (): readonly string[] => (machine === 'logs' ? SMALL_DATA_BLOBS : []);
-  await Cluster.with({ ...options, workers: 2, program: previous.program, flagsOf }, async (cluster) => {
+  const cluster = await Cluster.create({ ...options, workers: 2, program: previous.program, flagsOf });
+  await cluster.endAfter(async () => {
+    // The `dev` and `fleet up` of the previous version have formatted their scribes in advance, too.
+    await formatCluster(cluster.directory, Object.fromEntries(cluster.scribes.map(({ id, address }) => [id, address])));
+    await cluster.startAll();
+    await cluster.leader();
     const workers = cluster.workers.map(({ address }) => address);
     await using oldClient = await previous.main.Client.connect({ workers });
     await using operator = await current.main.Client.connect({ workers });

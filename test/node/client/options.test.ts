@@ -6,11 +6,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { Rig } from '../../../src/apps/testing/rig.ts';
 import * as api from '../../../src/index.ts';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from '../../../src/journal.ts';
 import { NAMED_LOGS, NamedLogs } from '../../../src/logs.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
-import { createCluster, writeClusterFile } from '../../../src/ops/operator/files/cluster-file.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 
@@ -18,8 +18,9 @@ const host = '127.0.0.1';
 const nobody = ['127.0.0.1:1'];
 const bytes = Buffer.from('bytes');
 const [port, otherPort] = (await freePorts(2)) as [number, number];
-const where = join(temporaryDirectory(), 'cluster.json');
-await writeClusterFile(where, createCluster([{ scribeId: 'a', address: nobody[0]! }]));
+const rig = await Rig.create({ scribes: 1 });
+await rig.format();
+const where = { peers: [(await rig.startScribe(0)).address] };
 const workerOptions = { workerId: 'w1', host, port, machine: NAMED_LOGS };
 const directory = join(temporaryDirectory(), 'absent');
 
@@ -28,7 +29,7 @@ const worker = await api.startWorker(where, workerOptions);
 const log = await DurableLog.open({ directory: temporaryDirectory(), create: true, segmentBytes: SEGMENT_BYTES });
 const logs = new NamedLogs(client);
 const named = logs.log('orders');
-after(() => Promise.all([client.close(), worker.stop(), log.close()]));
+after(() => Promise.all([client.close(), worker.stop(), log.close()]).then(() => rig.close()));
 
 type Mistake = readonly [given: unknown, message: RegExp];
 
@@ -71,7 +72,7 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
     (it) => api.startWorker(it, workerOptions),
     [
       [undefined, /^cluster: it is missing/],
-      [7120, /^cluster: .*peers, secret \}, or the path of a cluster file/],
+      ['cluster.json', /^cluster: .*give \{ peers, secret \}$/],
       [{}, /^cluster\.peers: it is missing/],
       [{ peers: ['nowhere'] }, /^cluster\.peers: /],
       [{ peers: nobody, secret: 'short' }, /^secret: it has 5 bytes/],

@@ -25,7 +25,7 @@ export async function stressOn(context: TestContext, path: string) {
     machine: path,
     scribes: 1,
     workers: 1,
-    format: { allowBuffered: true },
+    settings: { allowBuffered: true },
     scribeFlags: flags,
   });
   context.after(() => cluster.end());

@@ -74,7 +74,7 @@ test('a load for which the disk has no room is refused', async () => {
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
 
 test("stress and bench work on an existing TLS cluster that loses its leader, and leave its users' keys alone", (context) =>
-  Cluster.with({ tls: true, scribes: 1, workers: 2, format: SMALL_SEGMENTS }, async (cluster) => {
+  Cluster.with({ tls: true, scribes: 1, workers: 2, settings: SMALL_SEGMENTS }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });
     const read = async (...command: readonly string[]): Promise<string> =>

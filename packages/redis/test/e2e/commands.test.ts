@@ -181,8 +181,8 @@ test('the Redis engine executes commands and replicates their effects', NEEDS_RE
         const { stderr } = await scriptorium(
           ...[
             'worker',
-            '--cluster',
-            cluster.clusterFile,
+            '--peers',
+            cluster.peers.join(),
             '--id',
             'less',
             '--listen',

@@ -38,7 +38,7 @@ test('the installed package loses no write when its leader is killed', NEEDS_RED
 
   // A worker looks for the engine in its working directory first, which must not be this checkout.
   process.chdir(project);
-  const options = { program: join(main, 'dist/src/cli/main.js'), format: SMALL_SEGMENTS };
+  const options = { program: join(main, 'dist/src/cli/main.js'), settings: SMALL_SEGMENTS };
   await Cluster.with(withEngine(options), async (cluster) => {
     const { leader, learner } = await roles(cluster);
     const before = await RedisClient.connect(leader.redis);

@@ -12,8 +12,7 @@ import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { randomHex } from '../../../base/random.ts';
-import { type CertifiedRole, hostsIn, isRealm, REALM_PREFIX, uriOf } from '../../../net/tls/certified-name.ts';
+import { type CertifiedRole, hostsIn, isRealm, newRealm, uriOf } from '../../../net/tls/certified-name.ts';
 import { type ClusterFile, readClusterFile, writeClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { makeDirectory } from '../../../ops/operator/files/directories.ts';
 import { answered, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
@@ -127,7 +126,7 @@ const initCertificates = defineCommand({
     const root = rootOf(settings);
     const isNew = !isClusterGiven(settings) && !existsSync(clusterFileOf(settings));
     const holders = isNew
-      ? { clusterId: (await lastIdOf(settings)) ?? REALM_PREFIX + randomHex(12), scribes: [] }
+      ? { clusterId: (await lastIdOf(settings)) ?? newRealm(), scribes: [] }
       : settings.peers.length > 0
         ? (await readCluster(settings)).file
         : await holdersOf(settings);

@@ -1,5 +1,5 @@
 /**
- * `members list | add | remove | replace | moved | quorums`: shows or changes the scribes of a running cluster.
+ * `members list | add | remove | replace | quorums`: shows or changes the scribes of a running cluster.
  *
  * The leader carries out a change through the log. These subcommands only request the change, wait until it is
  * complete, and write the new addresses of the scribes into the cluster file.
@@ -7,7 +7,6 @@
 
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { MAX_SCRIBES } from '../../../core/limits.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
 import { membersOf, quorumsOf } from '../../../core/quorum.ts';
 import type { Voters } from '../../../core/types.ts';
@@ -24,21 +23,11 @@ import {
   isChanging,
   type Leader,
   type Member,
-  movedScribe,
   nonVoterAt,
 } from '../../../ops/operator/control/members.ts';
 import { writeContacts } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import {
-  address,
-  badOption,
-  identifier,
-  integer,
-  parseScribe,
-  type Settings,
-  scribeList,
-  toggle,
-} from '../../options/options.ts';
+import { address, badOption, identifier, integer, type Settings, toggle } from '../../options/options.ts';
 import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
 import { clusterOptions, DEFAULT_CLUSTER_FILE, json, readContacts, workers } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
@@ -63,11 +52,6 @@ const changeOptions = {
   waitSeconds,
   json,
 };
-/**
- * How long `members moved` waits for a leader. If all scribes have moved, there is no leader until the workers have
- * found the scribes again.
- */
-const ELECTION_TIMEOUT_MILLIS = 30_000;
 /** How long to wait for a server that is still starting. A mistyped address fails only after this time. */
 const START_TIMEOUT_SECONDS = 60;
 const START_DESCRIPTION = `The command first waits up to ${START_TIMEOUT_SECONDS} s for it to start, or --wait-seconds if that is less.`;
@@ -327,7 +311,7 @@ const replaceMember = defineCommand({
       }
       const joining = await joiningMember(where, access, configuration);
       if (joining.storageUuid === old?.storageUuid && where !== old.address)
-        throw badOption(`scribe ${scribe} has its old disk at ${where}; to change its address, run \`members moved\``);
+        throw badOption(`scribe ${scribe} has its old disk at ${where}; the leader records its new address by itself`);
       if (beforeWait !== null && joining.storageUuid === oldIn(beforeWait)?.storageUuid)
         throw new ScriptoriumError(
           'CHANGE_REFUSED',
@@ -345,47 +329,6 @@ const replaceMember = defineCommand({
   },
 });
 
-const moveMembers = defineCommand({
-  parent,
-  name: 'moved',
-  summary: 'tell the cluster the new addresses of scribes that have moved',
-  examples: ['--cluster data/cluster.json --scribe c=10.0.0.7:7101'],
-  options: {
-    ...contactOptions,
-    scribe: scribeList({
-      description: `Id and new address of a scribe that has moved; repeat for each. ${START_DESCRIPTION}`,
-    }),
-    waitSeconds,
-    json,
-  },
-  async run(settings) {
-    if (settings.scribe.length === 0)
-      throw badOption('--scribe id=host:port is needed: the scribe and its new address');
-    const access = await contacts(settings);
-    const given = settings.scribe.map((text) => parseScribe(text));
-    const newAddresses = given.map((scribe) => scribe.address);
-    await awaitNewServers(newAddresses, access, settings.waitSeconds);
-    const moved = await Promise.all(given.map((scribe) => movedScribe(scribe, access)));
-    // Update the cluster file before looking for a leader. An election may need the votes of the moved scribes, and
-    // workers find those scribes by rereading the file.
-    const addresses = new Set([...newAddresses, ...access.scribes]);
-    if (settings.peers.length === 0) {
-      const file = settings.cluster ?? DEFAULT_CLUSTER_FILE;
-      await writeContacts(file, [...addresses].slice(0, MAX_SCRIBES));
-      note(`${file} now has the new addresses; if no worker leads, copy that file to the workers`);
-    }
-    const known = { ...access, scribes: [...addresses] };
-    let leader = await findLeader(known, ELECTION_TIMEOUT_MILLIS);
-    for (const member of moved) {
-      const change = { kind: 'replace', scribeId: member.scribeId, member } as const;
-      leader = await completeMembershipChange(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
-    }
-    await updateClusterFile(settings, leader.status.configuration);
-    await show(known, leader, settings.json);
-    return EXIT.done;
-  },
-});
-
 const setQuorums = defineCommand({
   parent,
   name: 'quorums',
@@ -399,4 +342,4 @@ const setQuorums = defineCommand({
   },
 });
 
-export const MEMBERS_COMMANDS = [listMembers, addMember, removeMember, replaceMember, moveMembers, setQuorums];
+export const MEMBERS_COMMANDS = [listMembers, addMember, removeMember, replaceMember, setQuorums];

@@ -12,8 +12,9 @@ import { describeShards } from '../../../ops/operator/control/shard-contacts.ts'
 import { defineCommand, EXIT } from '../../command.ts';
 import { machineSettings, readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
+import { allowBuffered } from '../../options/server-options.ts';
 import { oneShard, readShard } from '../../options/shards.ts';
-import { allowBuffered, clusterOptions, isClusterGiven, json, machineAt } from '../../options/shared.ts';
+import { clusterOptions, isClusterGiven, json, machineAt } from '../../options/shared.ts';
 import { formatCount, note, print, printJson, stepProgress } from '../../output.ts';
 import { archiveKey, archiveSource, until } from '../../services/archive/options.ts';
 

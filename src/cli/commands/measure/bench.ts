@@ -59,7 +59,8 @@ import {
   text,
   toggle,
 } from '../../options/options.ts';
-import { allowBuffered, isClusterGiven, transport } from '../../options/shared.ts';
+import { allowBuffered, transport } from '../../options/server-options.ts';
+import { isClusterGiven } from '../../options/shared.ts';
 import { print } from '../../output.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
@@ -75,6 +76,11 @@ export const basePort = integer({
 
 /** Converts a value of `--p99`, such as `5ms`, to microseconds. Returns undefined if the value is invalid. */
 const p99Of = (time = '50ms'): number | undefined => parseGoal(`p99<${time}`)?.belowMicros;
+
+/** The values of `--against`: other stores, and the same temporary cluster with uWebSockets.js. */
+const RIVALS = [...OTHERS, 'uws'];
+/** The cluster of `--against uws` has the ports from this far above `--base-port`. */
+const UWS_PORT_OFFSET = 100;
 
 const options = {
   p99: text({ placeholder: 'time', rule: 'a time like 5ms or 800us', test: (time) => p99Of(time) !== undefined })({
@@ -104,14 +110,17 @@ const options = {
   redis: address({ description: 'For --workload kv: the address of a running worker or Redis server to measure.' }),
   against: list({
     placeholder: 'store',
-    rule: `one of ${OTHERS.join(', ')}`,
-    test: (name) => OTHERS.some((other) => other === name),
-  })({ description: `Also measure these other stores, for comparison: ${OTHERS.join(', ')}.` }),
+    rule: `one of ${RIVALS.join(', ')}`,
+    test: (name) => RIVALS.includes(name),
+  })({
+    description: `Also measure these, for comparison: ${OTHERS.join(', ')}, or uws for this cluster with uWebSockets.js.`,
+  }),
   mode: choice({
     description:
-      "Where the temporary cluster's worker runs. embedded: in this process; client: in a process of its own.",
+      'The temporary cluster. embedded: scribes, and a worker in this process; client: the worker has a process of ' +
+      'its own; nodes: applications that call startNode, with TLS.',
     defaultValue: 'embedded',
-    choices: ['embedded', 'client'],
+    choices: ['embedded', 'client', 'nodes'],
   }),
   queueDepth: integers({
     ...QUEUE_DEPTH,
@@ -299,7 +308,9 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const { shards } = settings;
   if (shards > 1)
     note(`the calls go to ${shards} shards; what the report says of the leader's threads is about the first`);
-  const mode = workload === 'kv' || shards > 1 ? 'client' : settings.mode;
+  if (workload === 'kv' && settings.mode === 'nodes')
+    throw badOption('--mode nodes has no Redis port; use --workload set');
+  const mode = settings.mode === 'embedded' && (workload === 'kv' || shards > 1) ? 'client' : settings.mode;
   const cluster = await startOwnCluster({
     mode,
     machine: workload === 'append' ? COUNTER : undefined,
@@ -326,18 +337,28 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   }
 }
 
+/** Starts a second temporary cluster, which differs from the first only in its transport. */
+async function openWithUws(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
+  if (isJoined(settings) || settings.mode === 'nodes' || settings.workload === 'journal')
+    throw new Unavailable('uWebSockets.js serves only a temporary cluster of separate scribes and workers');
+  const second = { ...settings, transport: 'uws', basePort: settings.basePort + UWS_PORT_OFFSET } as const;
+  return { ...(await openSubject(second, parentDirectory, context)), mode: 'uws' };
+}
+
 /** Opens the stores of `--against`. A store that is not installed or cannot start is skipped with a note. */
-async function openOthers(names: readonly string[], parentDirectory: string, { note }: RunContext): Promise<Subject[]> {
+async function openOthers(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject[]> {
   const others: Subject[] = [];
-  for (const name of new Set(names)) {
+  for (const name of new Set(settings.against)) {
     try {
-      others.push(await openOther(name as Other, parentDirectory));
+      const opening =
+        name === 'uws' ? openWithUws(settings, parentDirectory, context) : openOther(name as Other, parentDirectory);
+      others.push(await opening);
     } catch (error) {
       if (!(error instanceof Unavailable) && !isScriptoriumError(error)) {
         await Promise.allSettled(others.map((other) => other.close()));
         throw error;
       }
-      note(`${name} is not measured: ${error.message}`);
+      context.note(`${name} is not measured: ${error.message}`);
     }
   }
   return others;
@@ -458,7 +479,7 @@ export async function measureAll(settings: BenchSettings, context: RunContext): 
   const subject = await openSubject(settings, parentDirectory, context);
   let others: Subject[] = [];
   try {
-    others = await openOthers(settings.against, parentDirectory, context);
+    others = await openOthers(settings, parentDirectory, context);
     return await runPlan(subject, planOf(settings), {
       ...settings,
       ...context,

@@ -43,7 +43,8 @@ import {
   type Settings,
   toggle,
 } from '../../options/options.ts';
-import { allowBuffered, clusterOptions, isClusterGiven, transport } from '../../options/shared.ts';
+import { allowBuffered, transport } from '../../options/server-options.ts';
+import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
 import { note, print } from '../../output.ts';
 import { basePort, checkSpace, checkWritable } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';

@@ -25,7 +25,8 @@ import {
   url,
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
-import { allowBuffered, json, segmentMebibytes } from '../../options/shared.ts';
+import { allowBuffered, segmentMebibytes } from '../../options/server-options.ts';
+import { json } from '../../options/shared.ts';
 import { note, print, printJson, stepProgress } from '../../output.ts';
 import { describeLostRecords } from '../../services/archive/lost-records.ts';
 import {

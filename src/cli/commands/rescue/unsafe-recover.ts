@@ -22,7 +22,8 @@ import {
   toggle,
   url,
 } from '../../options/options.ts';
-import { allowBuffered, json } from '../../options/shared.ts';
+import { allowBuffered } from '../../options/server-options.ts';
+import { json } from '../../options/shared.ts';
 import { formatTable, note, print, printJson, stepProgress } from '../../output.ts';
 import {
   archiveIn,

@@ -11,7 +11,7 @@ import { type Disk, diskIn } from '../../../tools/load/hardware.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal } from '../../lifetime.ts';
 import { integer } from '../../options/options.ts';
-import { transport } from '../../options/shared.ts';
+import { transport } from '../../options/server-options.ts';
 import { formatCount, formatFailures, formatMicros, formatTable, note, print, runProgress } from '../../output.ts';
 
 const options = {
@@ -99,8 +99,8 @@ export const demo = defineCommand({
         scribes: 3,
         workers: 3,
         // Allow buffered writes, so that the demo also runs on a file system without direct I/O.
-        allowBuffered: true,
-        flags: ['--transport', settings.transport, '--log-level', 'error'],
+        settings: { allowBuffered: true, transport: settings.transport },
+        flags: ['--log-level', 'error'],
       });
       const status = await scribeStatus(cluster.scribes[0]!.address);
       const writes = status?.directIo === true ? 'O_DIRECT' : 'buffered writes';

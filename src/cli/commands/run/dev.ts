@@ -20,12 +20,8 @@ import type { ChosenShard } from '../../../ops/operator/control/each-shard.ts';
 import { createMachine } from '../../../ops/operator/control/machines.ts';
 import { Reloader, type ReloadListener } from '../../../ops/operator/control/reload.ts';
 import { contactsOfShards } from '../../../ops/operator/control/shard-contacts.ts';
-import {
-  clusterFileIn,
-  type LocalCluster,
-  MAX_LOCAL_WORKERS,
-  openLocalCluster,
-} from '../../../tools/cluster/local-cluster.ts';
+import { clusterFileIn, MAX_LOCAL_WORKERS } from '../../../tools/cluster/layout.ts';
+import { flag, type LocalCluster, openLocalCluster } from '../../../tools/cluster/local-cluster.ts';
 import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { waitForStopSignal } from '../../lifetime.ts';
@@ -33,8 +29,8 @@ import { engineOptions, loadEngine, pairsIn } from '../../options/engine.ts';
 import { machineSettings, readSettings, settingsFileIn } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { formatServed, serveOption } from '../../options/serve.ts';
-import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
-import { allowBuffered, json, logLevel, machineOption, readContacts, transport } from '../../options/shared.ts';
+import { serverFlags, serverSettingsIn } from '../../options/server-options.ts';
+import { json, logLevel, machineOption, readContacts } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';
 import { httpOptions } from '../../services/streams/options.ts';
@@ -43,10 +39,10 @@ const REPLAY_PROGRESS_MILLIS = 2000;
 /** How long a shard may show no progress at the start. Its thread may have to wait for those of other shards. */
 const SHARD_START_MILLIS = 60_000;
 /**
- * Gives slow readers as much old log as they get in an ordinary cluster. `dev` passes this value as `--retain-log-mib`,
- * because that flag's default shrinks with the snapshot interval, and `dev` takes snapshots often.
+ * Gives slow readers as much old log as they get in an ordinary cluster. `dev` passes this value as `retainLogBytes`,
+ * because that option's default shrinks with the snapshot interval, and `dev` takes snapshots often.
  */
-const RETAIN_LOG_MIB = 64;
+const RETAIN_LOG_BYTES = 64 * 1024 * 1024;
 
 const options = {
   dir: directoryPath({
@@ -83,10 +79,7 @@ const options = {
   ...archiveOptions,
   startEmptyBeside,
   archiveReadOnly,
-  electionTimeoutMillis,
-  heartbeatMillis,
-  transport,
-  allowBuffered,
+  ...serverFlags('electionTimeoutMillis', 'heartbeatMillis', 'transport', 'allowBuffered'),
   logLevel,
   json,
 };
@@ -111,10 +104,6 @@ function describe(cluster: LocalCluster, addressOptions: readonly string[]) {
     })),
   };
 }
-
-/** Returns the arguments that pass a flag on to a server, or none if `value` is undefined. */
-const flag = (name: string, value: number | string | undefined): readonly string[] =>
-  value === undefined ? [] : [name, `${value}`];
 
 /** Prints the addresses of the servers, and some commands to try. */
 function printReady(
@@ -275,9 +264,8 @@ export const dev = defineCommand({
     const why = isNew && wanted !== null ? await whyNotEmptyStart(wanted.url, settings.startEmptyBeside) : null;
     if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `nothing was created in ${settings.dir}: ${why}`);
     const stopped = waitForStopSignal();
-    const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
-    const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
-    const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];
+    const { dir, scribeCount: scribes, workerCount: workers, basePort, startEmptyBeside } = settings;
+    const archive = { ...archiveIn(settings), url: wanted?.url, readOnly: settings.archiveReadOnly };
     // In an existing cluster, start only one worker at first. It replays the log faster with the processors to itself.
     const atOnce = isNew ? workers : 1;
     const cluster = await openLocalCluster({
@@ -290,22 +278,15 @@ export const dev = defineCommand({
       hasLogs,
       flagsOf: (_id, { engine }) =>
         enginePorts(addressOptions, engine).flatMap((pair) => flag('--engine-option', pair.join('='))),
-      allowBuffered: buffered,
-      flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
+      settings: { ...serverSettingsIn(settings), retainLogBytes: RETAIN_LOG_BYTES, archive, startEmptyBeside },
+      flags: ['--log-level', settings.logLevel],
       workerFlags: [
-        ...flag('--heartbeat-millis', settings.heartbeatMillis),
         ...flag('--machine-settings', ofMachine),
         ...flag('--engine', settings.engine),
         ...settings.engineOption.flatMap((option) => flag('--engine-option', option)),
         ...serve.flatMap((served) => flag('--serve', formatServed(served))),
         ...flag('--http-machine', httpMachine),
         ...flag('--http-tokens', httpTokens),
-        ...flag('--archive', wanted?.url),
-        ...flag('--archive-key', settings.archiveKey),
-        ...(settings.archiveReadOnly ? ['--archive-read-only'] : []),
-        ...flag('--archive-days', settings.archiveDays),
-        ...flag('--archive-tiering', settings.archiveTiering),
-        ...snapshots,
       ],
     });
     const giveUp = new AbortController();

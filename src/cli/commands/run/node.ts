@@ -1,12 +1,12 @@
 /** `node`: runs a scribe and a worker in one process, on one port. It is the command-line form of `startNode`. */
 
+import { scribeRole } from '../../../embed/scribe-role.ts';
 import { startByPeers } from '../../by-peers.ts';
 import { defineCommand } from '../../command.ts';
 import { createLogger } from '../../logger.ts';
 import { address, badOption, directoryPath } from '../../options/options.ts';
-import { peerCount, peerOptions } from '../../options/peer-options.ts';
-import { insecure } from '../../options/server-options.ts';
-import { scribeRole, storageOptions } from './scribe.ts';
+import { serverPeerOptions } from '../../options/peer-options.ts';
+import { flagsOfRoles, serverSettingsIn } from '../../options/server-options.ts';
 import { runWorker, workerOptions } from './worker.ts';
 
 export const node = defineCommand({
@@ -27,17 +27,15 @@ export const node = defineCommand({
         'Address to listen on. The default is the port of --address on all interfaces, or --address itself if that ' +
         'is a loopback address.',
     }),
-    ...peerOptions,
-    peerCount,
-    insecure,
-    ...storageOptions,
+    ...serverPeerOptions,
+    ...flagsOfRoles('scribe'),
     ...workerOptions,
   },
   isServer: true,
   async run(settings) {
     if (settings.dir === undefined) throw badOption('--dir is needed');
     const log = createLogger('node', settings.logLevel);
-    const scribe = scribeRole({ ...settings, maxLeaseMillis: settings.leaseMillis }, settings.dir, log);
+    const scribe = scribeRole(settings.dir, serverSettingsIn(settings), log);
     return await runWorker('node', settings, log, async (worker) => {
       const running = await startByPeers(settings, { scribe, worker }, log);
       if (running === null) return null;

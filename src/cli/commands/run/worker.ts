@@ -2,65 +2,49 @@
  * `worker`: runs a server that applies the log to the state machine and can be elected leader. The server stores
  * nothing on disk.
  *
- * A worker finds its cluster in one of two ways: from a cluster file (`byFile`), or through `--peers`
- * (`byPeers`). `runWorker` then opens the ports for Redis, HTTP and the dashboard, and closes everything in order at
- * shutdown. The command `node` uses `runWorker` too.
+ * The worker finds its cluster through `--peers`. `runWorker` then opens the ports for Redis, HTTP and the dashboard, and
+ * closes everything in order at shutdown. The command `node` uses `runWorker` too.
  */
 
-import { dirname, join } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import type { RespServer } from '../../../apps/kv/server.ts';
 import type { StreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
-import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { untilHolds } from '../../../base/changes.ts';
 import type { Logger } from '../../../base/log.ts';
-import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import type { WorkerPlace, WorkerRole } from '../../../embed/by-peers.ts';
+import { newWorkerId, type WorkerPlace, type WorkerRole } from '../../../embed/by-peers.ts';
 import type { ShardWorkerOptions } from '../../../embed/machines/messages.ts';
 import type { ServedMachines } from '../../../embed/machines/served-machines.ts';
+import { settingsFor } from '../../../embed/server-options.ts';
 import { addressOf, hostAndPort, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import { advertisedBy } from '../../../net/rpc/server-options.ts';
-import { openSharedPort } from '../../../net/shared-port.ts';
 import type { EnginePackage, OpenEngine } from '../../../node/worker/engine.ts';
 import type { WorkerNode } from '../../../node/worker/node.ts';
-import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/batch-limits.ts';
 import type { AdminServer } from '../../../ops/admin/admin-server.ts';
 import type { ReportingPort } from '../../../ops/admin/nodes.ts';
 import type { Answers } from '../../../ops/admin/pages.ts';
-import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { checkArchiveOptions, launchWorker } from '../../../start-worker.ts';
 import { type AdminAdapters, type AdminPort, loadAdminPort } from '../../admin-port.ts';
+import { requirePeers, startByPeers } from '../../by-peers.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
 import { engineOptions, loadEngine, pairsIn } from '../../options/engine.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
-import { address, badOption, identifier, integer, jsonText, type Settings, toggle } from '../../options/options.ts';
-import { peerCount } from '../../options/peer-options.ts';
+import { address, badOption, identifier, type Settings, toggle } from '../../options/options.ts';
+import { serverPeerOptions } from '../../options/peer-options.ts';
 import { loadServed, serveOption } from '../../options/serve.ts';
-import {
-  electionTimeoutMillis,
-  heartbeatMillis,
-  insecure,
-  lease,
-  placementOptions,
-  securityOf,
-} from '../../options/server-options.ts';
+import { flagsOfRoles, serverSettingsIn } from '../../options/server-options.ts';
 import {
   admin,
   advertise,
-  clusterOptions,
-  isByPeers,
   json,
   logLevel,
   machineAt,
   machineOption,
   reservedDescriptors,
-  transport,
 } from '../../options/shared.ts';
 import { archiveIn, archiveOptions, archiveReadOnly, startEmptyBeside } from '../../services/archive/options.ts';
 import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
@@ -73,68 +57,22 @@ export const workerOptions = {
   machineSettings,
   serve: serveOption,
   keyValueStore: toggle({ description: 'With --serve: also run the key-value store in shard 0.' }),
-  flushing: jsonText({
-    description: 'For tests: when named logs flush their records, such as {"flushBytes":4096,"flushMillis":200}.',
-  }),
   ...httpOptions,
   ...engineOptions,
-  snapshotLogMib: integer({
-    description: 'Take a snapshot when the log has grown by this much since the last one; 0: never.',
-    defaultValue: 256,
-    minimum: 0,
-    maximum: 1024 * 1024,
-    unit: 'MiB',
-  }),
-  retainLogMib: integer({
-    description:
-      'Keep the entries that a snapshot covers until the log has grown by this much more; by default 1/4 of ' +
-      '--snapshot-log-mib.',
-    minimum: 0,
-    maximum: 1024 * 1024,
-    unit: 'MiB',
-  }),
-  retainLogHours: integer({
-    description: 'Keep the entries that a snapshot covers for at most this long.',
-    defaultValue: 24,
-    minimum: 0,
-    maximum: 100_000,
-    unit: 'hours',
-  }),
   ...archiveOptions,
   startEmptyBeside,
   archiveReadOnly,
-  maxBatchBytes: integer({
-    description:
-      'Largest batch of commands that this worker sends as leader; by default 128 KiB, and up to 1 MiB under ' +
-      'heavy load.',
-    minimum: BATCH_BYTES.min,
-    maximum: BATCH_BYTES.max,
-    unit: 'bytes',
-  }),
-  maxBatchesInFlight: integer({
-    description: 'Most batches that this worker, as leader, may have in flight to the scribes.',
-    defaultValue: BATCHES_IN_FLIGHT.default,
-    minimum: BATCHES_IN_FLIGHT.min,
-    maximum: BATCHES_IN_FLIGHT.max,
-  }),
-  electionTimeoutMillis,
-  heartbeatMillis,
-  leaseMillis: lease('Lease that this worker requests from the scribes as leader'),
-  ...placementOptions,
+  ...flagsOfRoles('worker'),
   reservedDescriptors,
-  transport,
   logLevel,
   json,
 };
 
 const options = {
   id: identifier({
-    description:
-      'Name of this worker in logs and status output; with --peers, by default that in its certificate, or a new one.',
+    description: 'Name of this worker in logs and status output; by default that in its certificate, or a new one.',
   }),
-  ...clusterOptions,
-  peerCount,
-  insecure,
+  ...serverPeerOptions,
   listen: address({
     description: 'Address for clients and other workers; without certificates it must be a loopback address.',
   }),
@@ -152,43 +90,9 @@ interface Running {
   stop(): Promise<void>;
 }
 
-/** Starts a worker whose cluster is named by a cluster file. */
-async function byFile(
-  settings: Settings<typeof options>,
-  { id, machines, start }: WorkerRole,
-  log: Logger,
-): Promise<Running> {
-  const { cluster, listen, advertise } = settings;
-  if (cluster === undefined) throw badOption('--peers or --cluster is required');
-  if (id === undefined || listen === undefined) throw badOption('--cluster requires --id and --listen');
-  const file = await readClusterFile(cluster);
-  const known = { clusterId: file.clusterId, scribes: contactsOf(file) };
-  const security = await securityOf(settings, join(dirname(cluster), id), {
-    log,
-    command: `scriptorium certificate worker ${id}`,
-  });
-  const place = { workerId: id, ...known, ...splitAddress(listen), advertise };
-  if (machines !== undefined) await waitForAddresses([listen], log);
-  const port = machines && (await openSharedPort(place, 'worker'));
-  const node = await orStop(start({ ...place, share: port?.worker, tls: security }), async () => await port?.close());
-  if (port !== undefined) machines?.start({ worker: node, port, place });
-  const following = followFile(cluster, node, machines, known);
-  const stop = async (): Promise<void> => {
-    following.stop();
-    await Promise.all([node.stop(), machines?.stop()]);
-    await port?.close();
-  };
-  return {
-    node,
-    ended: node.failed,
-    admin: ({ adminOfWorker, withMachines }, ports) => withMachines(adminOfWorker(node, security, ports), machines),
-    stop,
-  };
-}
-
 /** Starts a worker that finds its cluster through `--peers`. Resolves with null if a stop signal comes first. */
 async function byPeers(settings: Settings<typeof options>, role: WorkerRole, log: Logger): Promise<Running | null> {
-  const { startByPeers } = await import('../../by-peers.ts');
+  requirePeers(settings);
   const running = await startByPeers(settings, { scribe: null, worker: role }, log);
   if (running === null) return null;
   const { servers, ended } = running;
@@ -202,55 +106,21 @@ async function byPeers(settings: Settings<typeof options>, role: WorkerRole, log
   };
 }
 
-const READ_AGAIN_MILLIS = 2000;
-
-/** Rereads the cluster file periodically whenever the worker is not ready, in case the scribes have new addresses. */
-function followFile(
-  path: string,
-  node: WorkerNode,
-  machines: ServedMachines | undefined,
-  known: { readonly clusterId: string; readonly scribes: readonly string[] },
-): PeriodicTask {
-  let { scribes } = known;
-  const poll = async (): Promise<void> => {
-    if (node.whyNotReady() === null && (machines?.states ?? []).every(({ notReady }) => notReady === null)) return;
-    const file = await readClusterFile(path);
-    if (file.clusterId !== known.clusterId || isDeepStrictEqual(contactsOf(file), scribes)) return;
-    scribes = contactsOf(file);
-    node.setScribeAddresses(scribes);
-    machines?.setScribeAddresses(scribes);
-  };
-  return periodicJob(
-    node.alarms,
-    "the worker cannot read the scribes' addresses from its cluster file",
-    READ_AGAIN_MILLIS,
-    poll,
-  );
-}
-
 export const worker = defineCommand({
   name: 'worker',
   examples: [
     '--peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file /secret/token',
     '--peers a:7101,b:7101,c:7101 --secret-file token --serve billing=./billing.js --serve seats=./seats.js,shards=8',
-    '--cluster data/cluster.json --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121',
+    '--peers 127.0.0.1:7101 --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121',
   ],
   options,
   isServer: true,
   async run(settings) {
-    if (settings.peerCount !== undefined && settings.peers.length === 0)
-      throw badOption('--peer-count requires --peers');
-    const hasPeers = isByPeers(settings);
-    if (!hasPeers && settings.startEmptyBeside.length > 0) throw badOption('--start-empty-beside requires --peers');
-    const isNamedAtRandom = hasPeers && settings.tls === undefined;
-    const id =
-      settings.id ?? (isNamedAtRandom ? (await import('../../../embed/by-peers.ts')).newWorkerId() : undefined);
+    const id = settings.id ?? (settings.tls === undefined ? newWorkerId() : undefined);
     if (settings.listen !== undefined && splitAddress(settings.listen).port === 0)
       throw badOption('--listen must have a fixed port, not 0, because others connect to this worker there');
     const log = createLogger(id === undefined ? 'worker' : `worker ${id}`, settings.logLevel);
-    return await runWorker('worker', settings, log, (role) =>
-      (hasPeers ? byPeers : byFile)(settings, { ...role, id }, log),
-    );
+    return await runWorker('worker', settings, log, (role) => byPeers(settings, { ...role, id }, log));
   },
 });
 
@@ -279,19 +149,8 @@ type WorkerSettings = Settings<typeof workerOptions>;
 
 /** Returns the options that the workers of all shards in this process have in common. */
 const commonOptionsIn = (settings: WorkerSettings): ShardWorkerOptions => ({
-  snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
-  retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
-  retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
+  ...settingsFor('worker', serverSettingsIn(settings)),
   archive: { ...archiveIn(settings), ...(settings.archiveReadOnly && { readOnly: true }) },
-  flushing: settings.flushing === undefined ? undefined : JSON.parse(settings.flushing),
-  maxBatchBytes: settings.maxBatchBytes,
-  maxBatchesInFlight: settings.maxBatchesInFlight,
-  electionTimeoutMillis: settings.electionTimeoutMillis,
-  heartbeatMillis: settings.heartbeatMillis,
-  leaseMillis: settings.leaseMillis,
-  zone: settings.zone,
-  leaderZone: settings.leaderZone,
-  transport: settings.transport,
 });
 
 /** Prepares the named machines in `--serve`. Without that flag, resolves with undefined and loads none of their code. */
@@ -360,8 +219,6 @@ class WorkerStarter {
       ...place,
       machine: this.#engine ?? this.#machine,
       ...commonOptionsIn(settings),
-      spares: settings.spares.length === 0 ? undefined : settings.spares,
-      replaceAfterMillis: settings.replaceAfterSeconds * 1000,
       logger: log,
     });
   }
@@ -423,7 +280,7 @@ async function openHttpPort(
     security: node.security,
     tokens: settings.httpTokens,
     certificate: settings.httpCertificate,
-    transport: settings.transport,
+    transport: serverSettingsIn(settings).transport ?? 'auto',
     alarms: node.alarms,
     log,
   };

@@ -8,7 +8,7 @@
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { aimedAt, alarmAimedAt } from '../../../base/alarms/shard-advice.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
-import { formatShare } from '../../../base/format.ts';
+import { formatCounted, formatShare } from '../../../base/format.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
@@ -164,9 +164,7 @@ const daysLeft = (days: number): string => (days < 0 ? 'expired' : `${days} day$
 /** Says in a few words whether another server may be stopped. */
 function verdictOf(alarms: readonly Alarm[]): string {
   if (healthOf(alarms) === 'bad') return 'is NOT healthy';
-  return alarms.length === 0
-    ? 'is healthy'
-    : `is healthy, with ${alarms.length} warning${alarms.length === 1 ? '' : 's'}`;
+  return alarms.length === 0 ? 'is healthy' : `is healthy, with ${formatCounted(alarms.length, 'warning')}`;
 }
 
 /** Whether the log of `status` is worth showing. It is not if it is shard 0 of a cluster that has only named machines. */

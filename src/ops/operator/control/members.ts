@@ -20,7 +20,7 @@ import {
   type MembershipChange,
   withAddress,
 } from '../../../core/membership.ts';
-import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
+import { isVoter, membersOf } from '../../../core/quorum.ts';
 import { describeLag, laggingShards } from '../../../core/shard-lag.ts';
 import { isMachineChange, planMachines } from '../../../core/shards.ts';
 import type { ScribeMember, StorageUuid, Voters } from '../../../core/types.ts';
@@ -185,27 +185,6 @@ export async function awaitStart(
   do await pause(START_POLL_MILLIS);
   while (systemClock.now() < end && (await findSilent()).length > 0);
   return true;
-}
-
-/**
- * Checks that a scribe has moved to `address`, and returns it as a member with that address. Rejects unless the scribe
- * answers there, and its storage uuid is in the configuration that it reports.
- */
-export async function movedScribe(
-  { scribeId, address }: Pick<ScribeMember, 'scribeId' | 'address'>,
-  access: Access,
-): Promise<ScribeMember> {
-  const status = await askStatus(address, access);
-  const found = isScribe(status) ? `scribe ${status.scribeId}` : `worker ${status.workerId}`;
-  if (!isScribe(status) || status.scribeId !== scribeId)
-    throw new ScriptoriumError('BAD_OPTION', `the server at ${address} is ${found}, not scribe ${scribeId}`);
-  const { storageUuid, configuration } = status;
-  if (!isMember(configuration, storageUuid))
-    throw new ScriptoriumError(
-      'BAD_OPTION',
-      `${found} at ${address} has a disk that does not belong to a member; use \`scriptorium members replace\` instead`,
-    );
-  return { scribeId, storageUuid, address };
 }
 
 /** Role of a scribe in the cluster. `joining` and `leaving`: a membership change is adding or removing the scribe. */

@@ -4,7 +4,7 @@
  */
 
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
-import { formatBytes, formatCount } from '../../../base/format.ts';
+import { formatBytes, formatCounted } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { about, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
@@ -46,7 +46,7 @@ const describe = (objects: ObjectsStatus['damaged']): string =>
     .map(({ id, kind, index }) => (index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`))
     .join(', ');
 
-const dataBlobs = (count: number): string => `${formatCount(count)} data blob${count === 1 ? '' : 's'}`;
+const dataBlobs = (count: number): string => formatCounted(count, 'data blob');
 
 function checkMissing(scribe: ScribeStatus): readonly Alarm[] {
   const { objects, dataBlobs: blobs } = scribe;

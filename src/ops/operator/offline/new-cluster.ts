@@ -1,34 +1,11 @@
-/**
- * Creates a cluster on one machine, either empty or from an archive: first a directory for each scribe, then the
- * cluster file.
- */
+/** Restores a cluster on one machine: first a directory for each scribe, then the cluster file. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { type Restored, type RestoreOptions, restoreFromArchive } from '../archive/restore.ts';
-import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } from '../files/cluster-file.ts';
+import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
-
-/**
- * Creates an empty cluster, for `dev` and for tools that own all its servers. Rejects with NOT_EMPTY if a directory
- * holds data. After any error, the directories that were already formatted are emptied again.
- */
-export async function makeCluster(directory: string, cluster: ClusterFile, options: FormatOptions): Promise<void> {
-  makeDirectory(directory);
-  const formatted: string[] = [];
-  try {
-    for (const { scribeId } of cluster.scribes) {
-      const home = join(directory, scribeId);
-      await formatScribe(cluster, scribeId, home, options);
-      formatted.push(home);
-    }
-    await writeClusterFile(join(directory, 'cluster.json'), cluster);
-  } catch (error) {
-    for (const home of formatted) await emptyDirectory(home);
-    throw error;
-  }
-}
 
 /**
  * Creates a cluster by restoring an archive. One pass over the archive fills the directories of all scribes. Rejects

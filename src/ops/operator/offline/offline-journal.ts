@@ -32,11 +32,12 @@ export class OfflineJournal {
     this.#progress = progress;
   }
 
-  static async open(directory: string, allowBuffered: boolean): Promise<OfflineJournal> {
+  static async open(directory: string, allowBuffered: boolean, scribeId?: string): Promise<OfflineJournal> {
     const progress = new Progress();
     const journal = await Journal.open({
       directory,
       allowBuffered,
+      ...(scribeId !== undefined && { identity: { scribeId } }),
       scrubBytesPerSecond: 0,
       onDurable: (writeSequence) => progress.moveTo(writeSequence),
       onFailure: (error) => progress.end(error),

@@ -6,16 +6,17 @@
  * The operator keeps the originals of all these directories below one folder, so that one command can update them all.
  * The operator then copies each directory to its host.
  */
+
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import type { ScribeMember } from '../../../core/types.ts';
 import { type CertifiedName, hostsIn, nameIn } from '../../../net/tls/certified-name.ts';
 import type { CertificateFiles } from '../../../net/tls/credentials.ts';
 import type { CertificateRequest } from '../../../net/tls/issue.ts';
 import { certificatesIn } from '../../../net/tls/signatures.ts';
-import type { ClusterFile } from '../files/cluster-file.ts';
 import { createDirectory, makeDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
 import {
   Authority,
@@ -90,7 +91,10 @@ export async function writeCertificate(
  *   authority already exists.
  */
 export async function certifyCluster(
-  { clusterId, scribes }: Pick<ClusterFile, 'clusterId' | 'scribes'>,
+  {
+    clusterId,
+    scribes,
+  }: { readonly clusterId: string; readonly scribes: readonly Omit<ScribeMember, 'storageUuid'>[] },
   root: string,
   authorityDirectory: string,
   isOptional = false,

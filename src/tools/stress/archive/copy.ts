@@ -13,7 +13,8 @@ import { freePorts } from '../../../net/free-ports.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { runCommand } from '../../cluster/command.ts';
-import { clusterFileIn, LocalCluster } from '../../cluster/local-cluster.ts';
+import { clusterFileIn } from '../../cluster/layout.ts';
+import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { until } from '../../cluster/until.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 
@@ -72,10 +73,12 @@ async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster
   );
   const network = `${new URL('../../cluster/other-network.js', import.meta.url)}?${query.join('&')}`;
   const { nodeFlags = [] } = cluster.options;
-  return new LocalCluster(
-    { clusterId: cluster.clusterId, directory, scribes, workers },
+  const copy = new LocalCluster(
+    { shape: 'separate', directory, scribes, workers },
     { ...cluster.options, nodeFlags: [...nodeFlags, '--import', network], logPrefix: 'copy-' },
   );
+  copy.peers = cluster.peers;
+  return copy;
 }
 
 /** Copies the servers' directories. To imitate a volume snapshot, pauses each original scribe that is being copied. */

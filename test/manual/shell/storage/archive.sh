@@ -49,13 +49,3 @@ block guides/back-up-and-restore '--from archive' 's/archive/monday/'
 start a block guides/back-up-and-restore 'dev --dir' 's/$/ --machine seats.js/'
 eventually prints ann scriptorium call view --cluster restored/cluster.json
 stop a
-
-# The scribes of that cluster move to other addresses, and no worker runs.
-cd restored
-for id in a b c; do
-  address=10.0.1.$(tr a-c 1-3 <<<$id)
-  ip address add "$address" dev lo
-  start a scriptorium scribe --dir restored/$id --cluster restored/cluster.json --listen "$address:7101" --insecure
-done
-eventually prints 'cluster.json now has the new addresses' exits 4 block operating/moving-a-scribe 'members moved' 's/$/ 2>\&1/'
-grep 10.0.1.3 cluster.json

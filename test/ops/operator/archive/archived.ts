@@ -15,9 +15,10 @@ import type { ArchiveKey } from '../../../../src/ops/archive/format/key.ts';
 import { openStore } from '../../../../src/ops/archive/store/open.ts';
 import type { RestoreOptions } from '../../../../src/ops/operator/archive/restore.ts';
 import { type ClusterFile, createCluster } from '../../../../src/ops/operator/files/cluster-file.ts';
-import { makeCluster, restoreCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
+import { restoreCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
 import type { WorkerNodeOptions } from '../../../../src/start-worker.ts';
 import { createRig } from '../../../harness/cluster.ts';
+import { makeCluster } from '../../../harness/formatted.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../../../storage/temporary.ts';
 

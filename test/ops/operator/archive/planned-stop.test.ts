@@ -1,12 +1,13 @@
 /** Tests how the leader of a real cluster gives up its archive at a planned stop. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { Client } from '../../../../src/node/client/client.ts';
 import { Archive } from '../../../../src/ops/archive/archive.ts';
 import { archiveStats } from '../../../../src/ops/archive/service/status.ts';
-import { makeCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
+import { makeCluster } from '../../../harness/formatted.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { FORMAT, newCluster, startCluster } from './archived.ts';
 

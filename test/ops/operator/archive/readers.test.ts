@@ -1,4 +1,5 @@
 /** Tests with a real cluster that the change feed and `replay` read from the archive what the scribes have dropped. */
+
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { test } from 'node:test';
@@ -9,8 +10,8 @@ import { type CommittedOptions, committedCommands } from '../../../../src/ops/op
 import type { History } from '../../../../src/ops/operator/control/history.ts';
 import { withClusterHistory } from '../../../../src/ops/operator/control/log-source.ts';
 import { replay } from '../../../../src/ops/operator/control/replay.ts';
-import { makeCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
+import { makeCluster } from '../../../harness/formatted.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { listingOf } from '../../archive/listing.ts';
 import { damage, FORMAT, filesOf, LIST, newCluster, startCluster } from './archived.ts';
