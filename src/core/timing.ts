@@ -77,7 +77,7 @@ export function workerTiming(settings: WorkerTiming): WorkerOptions {
   }
   const leaseMillis = lease('leaseMillis', settings.leaseMillis);
   if (leaseMillis > 0 && leaseMillis < LEASE_IN_HEARTBEATS * heartbeatMillis) {
-    // Name the option from which the interval came, because `startNode` has no option for the heartbeat.
+    // Name the option from which the interval came, which is the one that the user has set.
     const longestInterval = Math.floor(leaseMillis / LEASE_IN_HEARTBEATS);
     const [name, given, most] =
       settings.heartbeatMillis === undefined

@@ -188,6 +188,14 @@ describe('dev', { timeout: 300_000 }, () => {
     assert.match(stderr, /^scriptorium: PORT_IN_USE: [abc]: [^\n]+\n$/);
   });
 
+  test('dev does not start empty in a directory whose scribes have lost their data', async () => {
+    const emptied = temporaryDirectory();
+    writeFileSync(join(emptied, 'cluster.json'), readFileSync(file));
+    const { code, stderr } = await scriptorium('dev', '--dir', emptied);
+    assert.equal(code, 3);
+    assert.match(stderr, /NOT_FORMATTED: the scribes of .* have no data/);
+  });
+
   test('dev refuses a base port other than the one that its directory was made with', async () => {
     const { code, stderr } = await scriptorium('dev', '--dir', directory, '--base-port', String(basePort + 1));
     assert.equal(code, 2);

@@ -135,7 +135,7 @@ class Site {
       await this.startScribe(numbers[at]!, { port });
   }
 
-  /** Where the scribes are now, as `members moved` takes it. */
+  /** Where the scribes are now, as `id=host:port` with commas. */
   get places(): string {
     return this.rig.scribes.map(({ address }, number) => `s${number}=${address}`).join();
   }

@@ -207,7 +207,7 @@ describe('usage', () => {
     [
       'an unknown store to compare against',
       ['bench', '--against', 'redis,mongo'],
-      /^--against: "mongo" is not one of etcd, redis, lmdb, sqlite, level$/,
+      /^--against: "mongo" is not one of etcd, redis, lmdb, sqlite, level, uws$/,
     ],
     [
       'a tuning target with an unknown percentile',

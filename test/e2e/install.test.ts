@@ -200,8 +200,8 @@ describe('the package without its optional peer dependencies', () => {
     const archive = ['--archive', 's3://bucket'];
     useEndpoint('http://127.0.0.1:1');
     const options = { scribes: 1, workers: 1, settings: SMALL_SEGMENTS, workerFlags: archive };
-    await Cluster.with(options, async ({ clusterFile }) => {
-      const cluster = ['--cluster', clusterFile];
+    await Cluster.with(options, async ({ peers }) => {
+      const cluster = ['--peers', peers.join()];
       const worker = ['worker', ...cluster, '--id', 'light', '--listen', `127.0.0.1:${await reservePortBlock()}`];
       const fleet = ['fleet', 'up', '--dir', '/mnt', '--out-dir', alone, '--ssh', 'a.invalid', '--from', 's3://bucket'];
       await context.test('`worker` and `fleet up` refuse to start', async () => {

@@ -74,6 +74,7 @@ test('a scribe waits until the host has its address, and then listens', AS_ROOT,
   const data = temporaryDirectory();
   await formatCluster(data, { a: '127.0.0.1:7101' });
   const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
+  flags.push('--peers', '127.0.0.1:7101', '--advertise', '127.0.0.1:7101');
   // While no interface at all is up, Linux lets a program listen at any address.
   const alone = ['--net', 'sh', '-c', 'ip link set lo up && exec "$0" "$@"'];
   const scribe = spawn('unshare', [...alone, process.execPath, PROGRAM, 'scribe', ...flags]);

@@ -141,6 +141,11 @@ export function nextStep(
     return wait(`no cluster was found, and a new one is formed only by exactly the expected peers: ${doubt}`);
   const blanks = answers.filter((answer) => answer.kind === 'blank');
   if (blanks.length < answers.length || blanks.some(({ ban }) => ban !== undefined)) return wait(whyUnformed(answers));
+  const namesakes = blanks.filter((one) => blanks.some((other) => other !== one && other.scribeId === one.scribeId));
+  if (namesakes.length > 0)
+    return wait(
+      `each scribe needs an id of its own: ${namesakes.map((it) => `${it.address} is ${it.scribeId}`).join(', ')}`,
+    );
   const cluster = clusterOf(blanks);
   if (bootstrapPromises.at(-1)?.clusterId !== cluster.clusterId) return { kind: 'promise', cluster };
   const undecided = blanks

@@ -188,9 +188,19 @@ export async function form(
       else if (step.kind === 'promise')
         blank = await store(localVolume, { ...blank, bootstrapPromises: [...blank.bootstrapPromises, step.cluster] });
       else if (step.kind === 'found') {
-        await formatScribe(step.cluster, own.scribeId, directory, format);
+        // The promise is for this disk. Under another id, the scribe would take the uuid of a peer's disk (R26).
+        const { scribeId } = step.cluster.scribes.find(({ storageUuid }) => storageUuid === blank.storageUuid)!;
+        if (scribeId !== (chosenId ?? scribeId))
+          throw notOwn(peering, localVolume, `has promised to become scribe ${scribeId}, not scribe ${chosenId}`);
+        await formatScribe(step.cluster, scribeId, directory, format);
         return log.info({ clusterId: step.cluster.clusterId }, 'formatted as one of the first scribes of a cluster');
       } else {
+        const namesake = listed.find(({ kind, scribeId }) => kind === 'formatted' && scribeId === localVolume.id);
+        if (namesake !== undefined)
+          throw new ScriptoriumError(
+            'BAD_OPTION',
+            `scribe ${localVolume.id} runs at ${namesake.address}; give this scribe another id`,
+          );
         const scribeId = chosenId ?? (await nameFor(peering, own, step.clusterId));
         await formatNonVoter(step, scribeId, directory, format);
         return log.warn(

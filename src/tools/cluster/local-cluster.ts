@@ -79,6 +79,8 @@ export const labelOf = (shard: number): string => `${SHARDED_MACHINE}/${shard - 
 
 export const shardFlagsOf = (shard: number): readonly string[] => (shard === 0 ? [] : ['--shard', labelOf(shard)]);
 
+const isBlank = ({ directory }: LocalScribe): boolean => !existsSync(join(directory, 'IDENTITY'));
+
 export class LocalCluster {
   /** Empty until the cluster has formed. */
   clusterId = '';
@@ -173,6 +175,11 @@ export class LocalCluster {
    * the cluster.
    */
   async startAll(workers = this.workers): Promise<void> {
+    if (existsSync(this.clusterFile) && this.scribes.every(isBlank))
+      throw new ScriptoriumError(
+        'NOT_FORMATTED',
+        `the scribes of ${this.clusterFile} have no data; bring their directories back, or remove ${this.directory} to start anew`,
+      );
     await Promise.all(this.scribes.map(({ id }) => this.startScribe(id)));
     if (!existsSync(this.clusterFile)) await this.#writeClusterFile();
     this.clusterId = (await readClusterFile(this.clusterFile)).clusterId;
@@ -189,9 +196,8 @@ export class LocalCluster {
     const scribe = this.scribes.find((it) => it.id === id)!;
     const { settings = {}, scribeFlags = [] } = this.options;
     // A formatted directory has its id, and version 0.3.0 would refuse the flag.
-    const isBlank = !existsSync(join(scribe.directory, 'IDENTITY'));
     await this.#launch(id, [
-      ...['scribe', '--dir', scribe.directory, ...(isBlank ? ['--id', id] : []), ...this.#networkFlags(scribe)],
+      ...['scribe', '--dir', scribe.directory, ...(isBlank(scribe) ? ['--id', id] : []), ...this.#networkFlags(scribe)],
       ...flagsFor('scribe', settings),
       ...scribeFlags,
     ]);

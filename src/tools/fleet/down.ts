@@ -116,13 +116,14 @@ async function dataAtStake(fleet: Fleet): Promise<string | null> {
 
 /** Removes the fleet. Unless `destroysData` is true, rejects with NOT_EMPTY if the cluster may hold user data. */
 export async function fleetDown(fleet: Fleet, destroysData: boolean, progress: Progress): Promise<void> {
-  const atStake = destroysData || fleet.file.phase !== 'formed' ? null : await dataAtStake(fleet);
+  const mayHaveData = ['forming', 'formed'].includes(fleet.file.phase);
+  const atStake = destroysData || !mayHaveData ? null : await dataAtStake(fleet);
   if (atStake !== null)
     throw new ScriptoriumError(
       'NOT_EMPTY',
       `${atStake}. Nothing was removed; run \`snapshot export\` to make a backup, and add --yes to destroy the data`,
     );
-  if (destroysData || fleet.file.phase === 'formed') await fleet.save('removing');
+  if (destroysData || mayHaveData) await fleet.save('removing');
   await removeFleet(fleet, progress).catch((error: unknown) => {
     const remedy = `run \`fleet down\` again, or delete ${fleet.home} if that host is permanently gone`;
     throw withOutcome(error, `The other hosts are clean; ${remedy}`);

@@ -10,10 +10,11 @@ import { createFile, replaceFile } from '../../ops/operator/files/directories.ts
 /**
  * The life cycle of a fleet:
  * - `preparing`: no server has ever been started, so the fleet holds no data.
- * - `formed`: servers may have been started.
+ * - `forming`: servers may have been started, but are not yet known to have formed their cluster.
+ * - `formed`: the cluster exists. A restored cluster skips `forming`.
  * - `removing`: `fleet down` has begun.
  */
-const PHASES = ['preparing', 'formed', 'removing'] as const;
+const PHASES = ['preparing', 'forming', 'formed', 'removing'] as const;
 
 export interface HostEntry {
   /** The host's name as passed to `ssh`. */

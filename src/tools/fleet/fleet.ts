@@ -10,7 +10,6 @@
  * - shell.ts builds shell scripts, and ssh.ts runs them. agent.ts runs the checks that need Node on a host.
  * - tunnels.ts lets other commands reach the servers through ssh.
  */
-import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { addressOf } from '../../net/address.ts';
 import { type FleetFile, readFleetFile, replaceFleetFile } from './fleet-file.ts';
@@ -80,11 +79,6 @@ export class Fleet {
 
   get clusterFile(): string {
     return join(this.home, 'cluster.json');
-  }
-
-  /** True once the scribes have formed their cluster, or have been restored. Only then is there a cluster file. */
-  get hasFormed(): boolean {
-    return existsSync(this.clusterFile);
   }
 
   /** The files that `fleet up` copied for the workers, relative to `home`. Other files in `files/` are the user's. */

@@ -66,9 +66,14 @@ export async function untilFormed(fleet: Fleet, host: Host, progress: Progress):
   }
 }
 
-/** Waits until the cluster is healthy. Rejects as soon as any server is not running, or after three minutes. */
-export async function untilHealthy(fleet: Fleet, host: Host, progress: Progress): Promise<void> {
-  const end = performance.now() + TIMEOUT_MILLIS;
+/** Waits until the cluster is healthy. Rejects as soon as any server is not running, or after `waitMillis`. */
+export async function untilHealthy(
+  fleet: Fleet,
+  host: Host,
+  progress: Progress,
+  waitMillis = TIMEOUT_MILLIS,
+): Promise<void> {
+  const end = performance.now() + waitMillis;
   for (;;) {
     const why = await whyNotHealthy(fleet, host);
     if (why === null) return;

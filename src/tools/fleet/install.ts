@@ -2,6 +2,7 @@
  * Installs a fleet's files on one host: its folder, a release (a copy of this package with the servers' settings), the
  * certificates, and the scripts that control the servers. Each step can safely be interrupted and repeated.
  */
+import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -101,7 +102,7 @@ export const useRelease = (fleet: Fleet, host: Host, name: string): string =>
  */
 export async function putFiles(fleet: Fleet, host: Host): Promise<void> {
   const servers = fleet.serversOn(host);
-  const copied = [...(fleet.hasFormed ? ['cluster.json'] : []), ...fleet.workerFiles];
+  const copied = [...(existsSync(fleet.clusterFile) ? ['cluster.json'] : []), ...fleet.workerFiles];
   for (const folder of ['tls', ...servers.map(({ id }) => `${id}/tls`)])
     copied.push(...(await readdir(join(fleet.home, folder))).map((name) => `${folder}/${name}`));
   const launcher = host.path('scriptorium');

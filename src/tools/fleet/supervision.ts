@@ -43,9 +43,10 @@ NoNewPrivileges=yes
 WantedBy=multi-user.target
 `;
 
-function commandLineOf({ file, hosts, scribes, hasFormed }: Fleet, server: Server): readonly string[] {
+function commandLineOf({ file, hosts, scribes }: Fleet, server: Server): readonly string[] {
   const { id, role, host, address, directory } = server;
   const { release } = filesOf(server);
+  const hasFormed = file.phase === 'formed' || file.from !== undefined;
   const zone = file.zones?.[hosts.indexOf(host)];
   const own = Object.entries(file.workerFlags ?? {}).map(
     ([flag, value]) => `${flag}=${flag === '--http' ? addressOf(host.entry.listen, Number(value)) : value}`,

@@ -44,6 +44,8 @@ import { type HostFacts, probe } from './probe.ts';
 import { type Release, releasesFor } from './release.ts';
 
 export const DEFAULT_PORT = 7101;
+/** How long a scribe that replaces a lost one may take to copy the log. */
+const COPY_MILLIS = 600_000;
 
 /** The options of `fleet up`. For an existing fleet, an empty or undefined option keeps its recorded value. */
 export interface UpOptions extends Required<Pick<FleetFile, 'zones' | 'workerFlags'>> {
@@ -224,7 +226,10 @@ const membersOf = ({ scribes }: Fleet) => scribes.map(({ id, address }) => ({ sc
 /** Returns the id that the fleet's certificates name: that of its earlier ones, of a restored cluster, or a new realm. */
 async function certifiedIdOf(fleet: Fleet): Promise<string> {
   const known = await certificateAt(join(fleet.home, fleet.scribes[0]!.id, 'tls'));
-  return known?.name.clusterId ?? (fleet.hasFormed ? (await readClusterFile(fleet.clusterFile)).clusterId : newRealm());
+  return (
+    known?.name.clusterId ??
+    (fleet.file.from === undefined ? newRealm() : (await readClusterFile(fleet.clusterFile)).clusterId)
+  );
 }
 
 /** Creates the certificates that are missing, and renews those that expire soon. */
@@ -295,7 +300,9 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
     await onEach(fleet.hosts, (host) => install(work, host));
     if (fleet.hosts.some(({ entry }) => entry.listen === '')) await chooseAddresses(work);
     const { from } = fleet.file;
-    if (from !== undefined && !fleet.hasFormed)
+    if (from === undefined && existsSync(fleet.clusterFile))
+      throw new ScriptoriumError('NOT_EMPTY', 'version 0.3.0 has begun this fleet: rerun `fleet up` to start over');
+    if (from !== undefined && !existsSync(fleet.clusterFile))
       await writeClusterFile(fleet.clusterFile, createCluster(membersOf(fleet)));
     await certifyAll(fleet);
     await (from === undefined ? prepareEmpty(work, options) : restoreScribes(work, from, options.archive.keyFile));
@@ -306,7 +313,7 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
     );
     throw withOutcome(error, outcome);
   }
-  await fleet.save('formed');
+  await fleet.save(fleet.file.from === undefined ? 'forming' : 'formed');
 }
 
 /**
@@ -316,7 +323,7 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
 async function refresh(work: Work, replace: readonly string[]): Promise<void> {
   const { fleet, facts, releaseFor, progress } = work;
   await onEach(fleet.hosts, async (host) => {
-    if (!fleet.hasFormed || facts.get(host)!.hasJournal || replace.includes(host.name)) return;
+    if (facts.get(host)!.hasJournal || replace.includes(host.name)) return;
     const [{ id, directory }] = fleet.serversOn(host);
     const remedy = `mount its disk, or if that is lost, run \`fleet up --replace ${host.name}\``;
     throw new ScriptoriumError('NOT_FORMATTED', `scribe ${id} has no journal in ${directory}: ${remedy}`);
@@ -346,7 +353,9 @@ async function startServers({ fleet, progress }: Work, host: Host): Promise<void
 
 /** Writes the cluster file once the scribes have formed their cluster, and gives the hosts their copies. */
 async function recordCluster({ fleet, progress }: Work): Promise<void> {
-  await writeClusterFile(fleet.clusterFile, await untilFormed(fleet, fleet.hosts[0]!, progress));
+  if (!existsSync(fleet.clusterFile))
+    await writeClusterFile(fleet.clusterFile, await untilFormed(fleet, fleet.hosts[0]!, progress));
+  await fleet.save('formed');
   await onEach(fleet.hosts, (host) => putFiles(fleet, host));
 }
 
@@ -370,11 +379,12 @@ export async function fleetUp(options: UpOptions): Promise<Fleet> {
   }
   makeDirectory(join(home, 'files'));
   for (const [path, text] of Object.entries(options.files)) await replaceFile(join(home, path), text, OWNER_ONLY);
-  await (isFormed ? refresh(work, replace) : prepare(work, options));
+  if (isFormed) await refresh(work, replace);
+  else if (fleet.file.phase === 'preparing') await prepare(work, options);
   try {
     await onEach(fleet.hosts, (host) => startServers(work, host));
-    if (!fleet.hasFormed) await recordCluster(work);
-    await untilHealthy(fleet, fleet.hosts[0]!, progress);
+    if (fleet.file.phase === 'forming' || !existsSync(fleet.clusterFile)) await recordCluster(work);
+    await untilHealthy(fleet, fleet.hosts[0]!, progress, replace.length > 0 ? COPY_MILLIS : undefined);
   } catch (error) {
     throw withOutcome(error, 'The fleet is installed: run `fleet logs` for details, and `fleet up` to try again');
   }

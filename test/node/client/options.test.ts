@@ -94,7 +94,7 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
       [{ port: 0 }, /^port: .*fixed/],
       [{ transport: 'tcp' }, /^transport: /],
       [{ snapshotLogBytes: 1 }, /^snapshotLogBytes: /],
-      [{ host: '0.0.0.0' }, /as `tls`.* the option `insecure`/],
+      [{ host: '0.0.0.0' }, /^secret: it is needed .* with tls, .* with insecure$/],
     ),
   ],
   ...[client, worker].flatMap((service): typeof CALLS => [

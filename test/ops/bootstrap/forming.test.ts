@@ -185,3 +185,10 @@ test('peers get distinct ids from their addresses', () => {
     ['a.x-1', 'a.y-1', 'b', 'localhost-1', '__1-2'],
   );
 });
+
+test('blank scribes with the same id promise nothing, and say why', () => {
+  const blankOf = (digit: string): Blank => ({ storageUuid: digit.repeat(32), sinceMillis: 0, bootstrapPromises: [] });
+  const answers = ['1', '2'].map((digit) => answerOf({ scribeId: 'a', address: `h:${digit}` }, blankOf(digit)));
+  const why = 'each scribe needs an id of its own: h:1 is a, h:2 is a';
+  assert.deepEqual(nextStep(blankOf('1'), answers), { kind: 'wait', why });
+});

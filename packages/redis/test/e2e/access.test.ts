@@ -89,7 +89,7 @@ test('a worker explains how to install Redis when the program is missing', async
     withEngine({ scribes: 1, workers: 1, workerFlags: option('server', 'no-such-server') }),
   );
   context.after(() => cluster.end());
-  await assert.rejects(cluster.startWorker('w1'), {
+  await assert.rejects(cluster.startAll(), {
     code: 'BAD_OPTION',
     message: /^w1: cannot find no-such-server; install Redis 7/,
   });

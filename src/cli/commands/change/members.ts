@@ -192,7 +192,7 @@ async function updateClusterFile(
       membersOf(configuration).map((member) => member.address),
     );
   } catch (error) {
-    note(`${file} could not be updated, so workers that read it get the old addresses: ${(error as Error).message}`);
+    note(`${file} could not be updated, so later commands get the old addresses: ${(error as Error).message}`);
   }
 }
 

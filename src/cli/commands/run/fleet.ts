@@ -51,7 +51,7 @@ async function open(clusterFile: string): Promise<Fleet> {
 async function openFormed(clusterFile: string): Promise<Fleet> {
   const fleet = await open(clusterFile);
   if (fleet.file.phase === 'formed') return fleet;
-  throw badOption(`\`fleet ${fleet.file.phase === 'preparing' ? 'up' : 'down'}\` has not finished: run it again`);
+  throw badOption(`\`fleet ${fleet.file.phase === 'removing' ? 'down' : 'up'}\` has not finished: run it again`);
 }
 
 const up = defineCommand({

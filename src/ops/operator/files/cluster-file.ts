@@ -28,7 +28,7 @@ import { encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
 import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../../wire/fields.ts';
 import { createFile, makeDirectory, replaceFile } from './directories.ts';
 
-/** The contents of `cluster.json`: the id and the first scribes of a cluster. Servers and operator commands read it. */
+/** The contents of `cluster.json`: the id and the first scribes of a cluster. Clients and operator commands read it. */
 export interface ClusterFile {
   /** The version of the file's format. */
   readonly schema: 1;

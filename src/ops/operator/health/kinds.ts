@@ -242,7 +242,7 @@ export const DERIVED_ALARMS = {
   'no-lease': {
     severity: 'warning',
     costs: 'each read needs a round trip to a quorum',
-    remedy: 'start the scribes with --max-lease-millis, or the workers without --lease-millis',
+    remedy: 'give all servers the same leaseMillis, or --lease-millis',
   },
   'pending-replacement': {
     severity: 'warning',

@@ -232,8 +232,8 @@ function cutFor(
 }
 
 /**
- * Returns a fault that deletes a scribe's data. The data cannot be brought back, so the undo script makes the blank
- * scribe a member in place of the old one. The script also succeeds if the scribe was already replaced.
+ * Returns a fault that deletes a scribe's data. The data cannot be brought back, so the undo script starts a blank
+ * scribe, which rejoins by itself. The script waits for that with `members replace`, which succeeds once the scribe votes.
  */
 function wiped(scene: Scene, scribe: Server): FaultInjection {
   const { host, id, directory } = scribe;

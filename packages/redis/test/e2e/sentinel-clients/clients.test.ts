@@ -9,14 +9,12 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../../../../src/net/free-ports.ts';
-import { createCluster, writeClusterFile } from '../../../../../src/ops/operator/files/cluster-file.ts';
 import type { Cluster } from '../../../../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../../../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../../../src/tools/cluster/until.ts';
-import { withCluster } from '../../../../../test/harness/cluster.ts';
+import { createCluster, withCluster } from '../../../../../test/harness/cluster.ts';
 import { missing } from '../../../../../test/harness/missing.ts';
-import { temporaryDirectory } from '../../../../../test/harness/temporary.ts';
 import { engineFlags, NEEDS_REDIS, option, SOURCES, withEngine } from '../servers.ts';
 
 const WRITES = 5;
@@ -81,10 +79,12 @@ async function startClients(context: TestContext, ports: readonly number[], exce
   return clients;
 }
 
-async function passOverUseless(context: TestContext, { clusterId }: Cluster): Promise<void> {
-  const file = join(temporaryDirectory(), 'cluster.json');
-  await writeClusterFile(file, { ...createCluster([{ scribeId: 'a', address: `127.0.0.1:${NOBODY}` }]), clusterId });
-  const contacts = ['--cluster', file];
+async function passOverUseless(context: TestContext): Promise<void> {
+  // The useless worker belongs to a cluster whose only scribe dies.
+  const lost = await createCluster({ scribes: 1, workers: 0 });
+  context.after(() => lost.end());
+  await lost.startAll();
+  const contacts = ['--peers', lost.peers.join()];
   const own = [
     '--id',
     'w4',
@@ -95,6 +95,7 @@ async function passOverUseless(context: TestContext, { clusterId }: Cluster): Pr
   ];
   startChild(context, [process.execPath, PROGRAM, 'worker', ...engineFlags('debug.conf'), ...contacts, ...own]);
   await says(EXTRA, 'PONG', 'ping');
+  await lost.process('a').killHard();
   await startClients(context, [NOBODY, EXTRA, ...SENTINELS]);
 }
 
@@ -128,7 +129,7 @@ test(
   (context) =>
     withCluster(OPTIONS, async (cluster) => {
       await context.test('clients skip a Sentinel that is down and a Sentinel that knows no leader', (inner) =>
-        passOverUseless(inner, cluster),
+        passOverUseless(inner),
       );
       for (const fault of FAULTS)
         await context.test(`clients write again after the leader gets ${fault[0]}`, (inner) =>
