@@ -8,6 +8,7 @@ import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { mountMemory } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
 import { madeUpRun } from '../tools/bench/made-up-run.ts';
 import { runHere, succeedHere } from './in-process.ts';
 import { succeed } from './program.ts';
@@ -42,6 +43,22 @@ test('bench without a given load prints the same search results in the terminal 
     assert.ok(words(html).includes(words(row)), row);
   }
   assert.equal(stdout.match(/^Limit /gm)?.length, 1, stdout);
+});
+
+/** Measures one short load on a temporary cluster, and returns what `bench` prints. */
+async function shortRun(...flags: readonly string[]): Promise<string> {
+  const load = '--queue-depth 4 --seconds 1 --warmup-seconds 0 --allow-buffered'.split(' ');
+  return await succeed('bench', ...load, '--base-port', `${await reservePortBlock()}`, ...flags);
+}
+
+test('bench measures nodes with TLS, and reads all writes back from them', async () => {
+  const stdout = (await shortRun('--mode', 'nodes', '--details')).replaceAll(/\s+/g, ' ');
+  assert.match(stdout, /all [1-9][\d,]* acknowledged writes are accounted for/);
+  assert.match(stdout, /as a client of nodes with TLS/);
+});
+
+test('bench compares uWebSockets.js with the default transport', { skip: UWS_DOES_NOT_LOAD }, async () => {
+  assert.match(await shortRun('--against', 'uws', '--scribe-count', '1'), /^queue depth 4: IOPS are \S+ × uws$/m);
 });
 
 // `bench compare` prints a table, and exits with a code that a CI build can act on.

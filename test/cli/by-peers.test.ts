@@ -15,12 +15,14 @@ import { Client, startWorker } from '../../src/index.ts';
 import { NamedLogs } from '../../src/logs.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { certifyCluster } from '../../src/ops/operator/pki/certificates.ts';
+import { Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { formatCluster } from '../harness/formatted.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
 import { release } from '../node/worker/releases.ts';
 import { runHere, succeedHere } from './in-process.ts';
 import { succeed } from './program.ts';
@@ -223,3 +225,10 @@ test('a restored cluster archives its code without a false alarm, although the o
   );
   assert.doesNotMatch(restored.output, /no scribe has a trusted copy|damaged-archive|have dropped the entries/);
 });
+
+test('scribes that have formed their cluster by peers serve with uWebSockets.js', { skip: UWS_DOES_NOT_LOAD }, () =>
+  Cluster.with({ scribes: 2, workers: 1, settings: { ...SMALL_SEGMENTS, transport: 'uws' } }, async (cluster) => {
+    assert.equal(await increment({ workers: [cluster.workers[0]!.address] }), 1);
+    for (const { id } of cluster.scribes) assert.equal((await cluster.scribeStatus(id))?.links.transport, 'uws');
+  }),
+);

@@ -25,7 +25,7 @@ for (const [entry, needed, unneeded] of [
   ['machine.js', 'apps/typed/runtime/define-machine.js', TYPED_RUNTIME],
   ['embed/thread-entry.js', 'node/machine/thread-pool.js', ['embed/servers.js', 'node/machine/host.js']],
   ['embed/worker-modules.js', 'node/worker/incarnation.js', [...TYPED_RUNTIME, ...ON_DEMAND]],
-  ['cli/commands/run/node.js', 'cli/commands/run/scribe.js', ['ops/admin/pages.js', 'ops/admin/nodes.js']],
+  ['cli/commands/run/node.js', 'embed/scribe-role.js', ['ops/admin/pages.js', 'ops/admin/nodes.js']],
 ] as const)
   test(`${entry} loads none of ${unneeded.join(', ')}`, () => {
     const loaded = loadedWith(entry);

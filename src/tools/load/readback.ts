@@ -9,6 +9,7 @@ import { isScriptoriumError } from '../../base/errors.ts';
 import { isCommitQuorum } from '../../core/quorum.ts';
 import { type LogReaderOptions, readScribeLog } from '../../net/rpc/log-reader.ts';
 import { scribeStatus } from '../../net/rpc/status-queries.ts';
+import type { Security } from '../../net/security.ts';
 import type { ClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import { iterateEntries } from '../../wire/batch/entries.ts';
@@ -69,10 +70,15 @@ export class Acknowledgements {
    * Looks for the acknowledged entries on all scribes. An unreachable scribe counts as empty.
    * @param command Returns the bytes that were sent as the command with this sequence number.
    */
-  async readBack(cluster: ClusterFile, command: (sequence: number) => Uint8Array, shard = 0): Promise<ReadBack> {
+  async readBack(
+    cluster: ClusterFile,
+    command: (sequence: number) => Uint8Array,
+    shard = 0,
+    security?: Security,
+  ): Promise<ReadBack> {
     const { clusterId, scribes } = cluster;
     const starts = await Promise.all(
-      scribes.map(({ address }, bit) => this.#visit({ clusterId, shard, address }, command, 1 << bit)),
+      scribes.map(({ address }, bit) => this.#visit({ clusterId, security, shard, address }, command, 1 << bit)),
     );
     const start = Math.max(...starts);
     let found = 0;
@@ -104,7 +110,7 @@ export class Acknowledgements {
    * just before the scribe's first entry, or 0 if the scribe does not answer.
    */
   async #visit(
-    scribe: { readonly clusterId: string; readonly shard: number; readonly address: string },
+    scribe: Omit<LogReaderOptions, 'after'>,
     command: (sequence: number) => Uint8Array,
     bit: number,
   ): Promise<number> {

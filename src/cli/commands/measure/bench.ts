@@ -17,6 +17,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { splitAddress } from '../../../net/address.ts';
+import { reservePortBlock } from '../../../net/free-ports.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
 import { freeBytes } from '../../../storage/device.ts';
 import { making } from '../../../storage/file-errors.ts';
@@ -79,8 +80,6 @@ const p99Of = (time = '50ms'): number | undefined => parseGoal(`p99<${time}`)?.b
 
 /** The values of `--against`: other stores, and the same temporary cluster with uWebSockets.js. */
 const RIVALS = [...OTHERS, 'uws'];
-/** The cluster of `--against uws` has the ports from this far above `--base-port`. */
-const UWS_PORT_OFFSET = 100;
 
 const options = {
   p99: text({ placeholder: 'time', rule: 'a time like 5ms or 800us', test: (time) => p99Of(time) !== undefined })({
@@ -341,7 +340,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
 async function openWithUws(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
   if (isJoined(settings) || settings.mode === 'nodes' || settings.workload === 'journal')
     throw new Unavailable('uWebSockets.js serves only a temporary cluster of separate scribes and workers');
-  const second = { ...settings, transport: 'uws', basePort: settings.basePort + UWS_PORT_OFFSET } as const;
+  const second = { ...settings, transport: 'uws', basePort: await reservePortBlock() } as const;
   return { ...(await openSubject(second, parentDirectory, context)), mode: 'uws' };
 }
 

@@ -1,6 +1,7 @@
 /** A benchmark subject that proposes commands to a cluster, through a client or through a worker in this process. */
 
 import { sum } from '../../../base/statistics.ts';
+import { openSecurity } from '../../../net/security.ts';
 import { committedCommands } from '../../../ops/operator/control/committed-commands.ts';
 import { readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { commandTarget } from '../../load/command-target.ts';
@@ -53,16 +54,17 @@ export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions):
     },
     ...(local !== null && {
       async *follow(signal: AbortSignal) {
-        const where = { clusterId: local.clusterId, scribes: local.scribes.map(({ address }) => address) };
+        const where = { clusterId: local.clusterId, scribes: local.peers, tls: local.tls };
         for await (const { command } of committedCommands({ ...where, live: true, signal })) yield command;
       },
     }),
     async readBack() {
       if (!verify || local === null) return null;
       const file = await readClusterFile(local.clusterFile);
+      const { security, release } = await openSecurity(local.tls);
       const all = await Promise.all(
-        shards.map(({ shard, written }) => written.acknowledgements.readBack(file, written.command, shard)),
-      );
+        shards.map(({ shard, written }) => written.acknowledgements.readBack(file, written.command, shard, security)),
+      ).finally(release);
       const total = (field: 'acknowledged' | 'found' | 'inSnapshot'): number => sum(all.map((one) => one[field]));
       return {
         of: 'entries',
