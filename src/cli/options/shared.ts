@@ -79,7 +79,7 @@ export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: Cluste
   (file ?? peers[0] ?? secretFile) !== undefined;
 
 /** Returns whether the cluster is named by its peers. Throws BAD_OPTION if the two ways to name a cluster are mixed. */
-export function isByPeers(settings: ClusterAccess): boolean {
+function isByPeers(settings: ClusterAccess): boolean {
   const { cluster: file, peers = [], secretFile, previousSecretFile, tls } = settings;
   if (secretFile === undefined && previousSecretFile !== undefined)
     throw badOption('--previous-secret-file needs --secret-file');
