@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { on, once } from 'node:events';
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, before, describe, test } from 'node:test';
@@ -19,7 +19,9 @@ import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
 import type { OverviewText } from '../../src/ops/operator/monitor/overview-text.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { openLocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { runHere, succeedHere } from './in-process.ts';
 import { firstLine, start, startWith, succeed } from './program.ts';
@@ -185,15 +187,26 @@ describe('dev', { timeout: 300_000 }, () => {
   test('a second dev exits with 4 when its ports are taken', async () => {
     const { code, stderr } = await scriptorium('dev', '--dir', join(folder, 'second'), '--base-port', String(basePort));
     assert.equal(code, 4);
-    assert.match(stderr, /^scriptorium: PORT_IN_USE: [abc]: [^\n]+\n$/);
+    assert.match(stderr, /^scriptorium: PORT_IN_USE: a: [^\n]+--base-port[^\n]+\n$/);
+    assert.ok(!existsSync(join(folder, 'second')), 'no scribe has had the chance to join the first cluster');
   });
 
   test('dev does not start empty in a directory whose scribes have lost their data', async () => {
     const emptied = temporaryDirectory();
-    writeFileSync(join(emptied, 'cluster.json'), readFileSync(file));
+    const port = await reservePortBlock();
+    await formatCluster(emptied, { a: `127.0.0.1:${port + 1}` });
+    rmSync(join(emptied, 'a'), { recursive: true });
     const { code, stderr } = await scriptorium('dev', '--dir', emptied);
     assert.equal(code, 3);
-    assert.match(stderr, /NOT_FORMATTED: the scribes of .* have no data/);
+    assert.match(stderr, /NOT_FORMATTED: the scribes a of .* have no data/);
+  });
+
+  test('dev keeps the ports of a cluster that has no cluster file yet', async () => {
+    const begun = temporaryDirectory();
+    const port = await reservePortBlock();
+    await openLocalCluster({ directory: begun, basePort: port });
+    const { stderr } = await scriptorium('dev', '--dir', begun, '--base-port', String(port + 1));
+    assert.match(stderr, new RegExp(`was made with base port ${port}, not`));
   });
 
   test('dev refuses a base port other than the one that its directory was made with', async () => {

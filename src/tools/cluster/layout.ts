@@ -1,11 +1,14 @@
 /** Chooses the ids, the ports and the directories of a cluster on this machine. A server keeps them across restarts. */
-import { existsSync } from 'node:fs';
+
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { splitAddress } from '../../net/address.ts';
 import { freePorts } from '../../net/free-ports.ts';
+import { openSharedPort } from '../../net/shared-port.ts';
 import { peerAt } from '../../ops/bootstrap/peers.ts';
 import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { createFile, makeDirectory } from '../../ops/operator/files/directories.ts';
 
 /**
  * How the servers are spread over processes:
@@ -155,10 +158,17 @@ export interface FixedPorts extends LayoutOptions {
   readonly basePort?: number | undefined;
 }
 
-/** Lays a cluster out on fixed ports. If `directory` has a cluster already, its scribes keep their ids and addresses. */
+/**
+ * Lays a cluster out on fixed ports. If `directory` has a cluster already, its scribes keep their ids and addresses.
+ * Throws BAD_OPTION if the options contradict that cluster, and PORT_IN_USE if a scribe's port is taken.
+ */
 export async function onFixedPorts(directory: string, options: FixedPorts): Promise<Layout> {
   const { shape = 'separate', workers = DEFAULT_COUNT } = options;
-  const members = (await membersIn(clusterFileIn(directory), options)) ?? newMembers(options);
+  const known = await membersIn(directory, options);
+  const members = known ?? newMembers(options);
+  for (const member of members) await checkPort(member);
+  makeDirectory(directory);
+  if (known === null) await createFile(peersFileIn(directory), `${JSON.stringify(members)}\n`);
   const at = (offset: number, position: number): string =>
     `${HOST}:${basePortOf(members) + offset + position * PORT_STEP}`;
   if (shape === 'nodes')
@@ -190,10 +200,30 @@ const basePortOf = (members: Members): number => splitAddress(members[0]!.addres
 const newMembers = ({ scribes = DEFAULT_COUNT, basePort = DEFAULT_BASE_PORT }: FixedPorts): Members =>
   listOf(scribes, (at) => ({ scribeId: scribeName(at), address: `${HOST}:${basePort + 1 + at}` }));
 
-/** Returns the scribes in a cluster file; null if there is no file. Throws BAD_OPTION if the options contradict it. */
-async function membersIn(path: string, { scribes: count, basePort }: FixedPorts): Promise<Members | null> {
-  if (!existsSync(path)) return null;
-  const { scribes } = await readClusterFile(path);
+/** A cluster gets its cluster file only when it has formed. This file has its scribes from before their first start. */
+const peersFileIn = (directory: string): string => join(directory, 'peers.json');
+
+/**
+ * Throws PORT_IN_USE if the scribe's port is taken. A scribe of another local cluster may listen there, and the other
+ * scribes of a new cluster would then join that cluster.
+ */
+async function checkPort({ scribeId, address }: Members[number]): Promise<void> {
+  const port = await openSharedPort(splitAddress(address)).catch((cause: ScriptoriumError) => {
+    throw new ScriptoriumError(
+      cause.code,
+      `${scribeId}: ${cause.message}; stop it, or give a new cluster another --base-port`,
+      { cause },
+    );
+  });
+  await port.close();
+}
+
+/** Returns the scribes of the cluster in `directory`; null if it has none. Throws BAD_OPTION if the options contradict them. */
+async function membersIn(directory: string, { scribes: count, basePort }: FixedPorts): Promise<Members | null> {
+  const path = [clusterFileIn(directory), peersFileIn(directory)].find(existsSync);
+  if (path === undefined) return null;
+  const scribes: Members =
+    path === clusterFileIn(directory) ? (await readClusterFile(path)).scribes : JSON.parse(readFileSync(path, 'utf8'));
   if (count !== undefined && count !== scribes.length)
     throw new ScriptoriumError('BAD_OPTION', `${path} has ${scribes.length} scribes, not ${count}`);
   if (basePort !== undefined && basePort !== basePortOf(scribes))

@@ -175,10 +175,12 @@ export class LocalCluster {
    * the cluster.
    */
   async startAll(workers = this.workers): Promise<void> {
-    if (existsSync(this.clusterFile) && this.scribes.every(isBlank))
+    const blank = this.scribes.filter(isBlank).map(({ id }) => id);
+    if (existsSync(this.clusterFile) && 2 * blank.length >= this.scribes.length)
       throw new ScriptoriumError(
         'NOT_FORMATTED',
-        `the scribes of ${this.clusterFile} have no data; bring their directories back, or remove ${this.directory} to start anew`,
+        `the scribes ${blank.join(', ')} of ${this.clusterFile} have no data, which leaves no quorum; ` +
+          `bring their directories back, or remove ${this.directory} to start anew`,
       );
     await Promise.all(this.scribes.map(({ id }) => this.startScribe(id)));
     if (!existsSync(this.clusterFile)) await this.#writeClusterFile();
@@ -398,7 +400,7 @@ export interface LocalClusterOptions extends FixedPorts, Omit<ServerOptions, 'fo
 export async function openLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
   const layout = await onFixedPorts(options.directory, options);
   const logDirectory = join(options.directory, 'logs');
-  for (const directory of [options.directory, logDirectory]) makeDirectory(directory);
+  makeDirectory(logDirectory);
   return new LocalCluster(layout, { ...options, logDirectory, foreground: true });
 }
 

@@ -47,6 +47,8 @@ export const scribe = defineCommand({
     const { dir, id, spare } = settings;
     if (dir === undefined) throw badOption('--dir is needed');
     requirePeers(settings);
+    if (process.env.SCRIPTORIUM_SCRIBE_MAX_LEASE_MILLIS !== undefined)
+      throw badOption('SCRIPTORIUM_SCRIBE_MAX_LEASE_MILLIS is no longer read; set SCRIPTORIUM_SCRIBE_LEASE_MILLIS');
     if (existsSync(join(dir, 'cluster.json')) && existsSync(join(dir, 'a')))
       throw badOption(
         `--dir: ${dir} is the directory of a whole cluster; give the directory of one scribe, such as ${join(dir, 'a')}`,
