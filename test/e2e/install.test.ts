@@ -199,9 +199,13 @@ describe('the package without its optional peer dependencies', () => {
   test('names the package to install when a cluster needs an S3 archive', async (context) => {
     const archive = ['--archive', 's3://bucket'];
     useEndpoint('http://127.0.0.1:1');
-    const options = { scribes: 1, workers: 1, settings: SMALL_SEGMENTS, workerFlags: archive };
-    await Cluster.with(options, async ({ peers }) => {
-      const cluster = ['--peers', peers.join()];
+    const workerFlags: string[] = [];
+    await Cluster.with({ scribes: 1, workers: 1, settings: SMALL_SEGMENTS, workerFlags }, async (servers) => {
+      // A new cluster would wait until it can look into its archive, so the archive is added afterwards.
+      await servers.process('w1').stop();
+      workerFlags.push(...archive);
+      await servers.startWorker('w1');
+      const cluster = ['--peers', servers.peers.join()];
       const worker = ['worker', ...cluster, '--id', 'light', '--listen', `127.0.0.1:${await reservePortBlock()}`];
       const fleet = ['fleet', 'up', '--dir', '/mnt', '--out-dir', alone, '--ssh', 'a.invalid', '--from', 's3://bucket'];
       await context.test('`worker` and `fleet up` refuse to start', async () => {
