@@ -5,7 +5,8 @@
 import { Bench } from 'tinybench';
 import { crc32c } from '../src/base/addon/addon.ts';
 import { PendingAppends } from '../src/storage/tick-commit.ts';
-import { BatchCursor, decodeBatch, encodeBatch } from '../src/wire/batch/batch.ts';
+import { decodeBatch, encodeBatch } from '../src/wire/batch/batch.ts';
+import { BatchCursor } from '../src/wire/batch/batch-cursor.ts';
 import { BatchStage } from '../src/wire/batch/batch-stage.ts';
 import { EntryWriter } from '../src/wire/batch/entries.ts';
 
@@ -42,7 +43,7 @@ const bench = new Bench({ time: 500 })
   .add(`decode and check ${COUNT} entries`, () => void decodeBatch(batch))
   .add(`walk ${COUNT} entries`, () => {
     const cursor = new BatchCursor(batch);
-    while (cursor.next() !== null);
+    while (cursor.next());
   })
   .add(`${COUNT} promises of appends, resolved`, () => {
     for (let at = 0; at < COUNT; at += 1) void new Promise<number>((resolve) => pending.add(owner, ++last, 1, resolve));

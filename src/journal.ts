@@ -17,22 +17,26 @@ export type {
   Repaired,
 } from './base/addon/values.ts';
 export * from './base/errors.ts';
+export type { BackupOptions } from './storage/backup.ts';
 export { DurableLog, type DurableLogStats } from './storage/durable-log.ts';
+export { type FileRepairs, type InspectReport, inspectDirectory } from './storage/journal-tools.ts';
+export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
+export type {
+  EntryRange,
+  FollowOptions,
+  LogEntry,
+  LogReader,
+  LogSnapshot,
+  LostOptions,
+  ReadOptions,
+  SublogEntry,
+} from './storage/log-reader.ts';
+export type { ReadOnlyLog } from './storage/read-only-log.ts';
 export {
-  type InspectReport,
-  inspectDirectory,
+  type EntryRepair,
   planRepair,
+  type RepairOptions,
   type RepairPlan,
   repairDirectory,
-} from './storage/journal-tools.ts';
-export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
-export type { LogEntry, LogReader, LogSnapshot, ReadOptions } from './storage/log-reader.ts';
-export type { ReadOnlyLog } from './storage/read-only-log.ts';
-export type {
-  AppendOptions,
-  CapturedState,
-  FollowOptions,
-  SkipOptions,
-  Sublog,
-  ValueOptions,
-} from './storage/sublog.ts';
+} from './storage/repair.ts';
+export type { AppendOptions, CapturedState, SkipOptions, Sublog, ValueOptions } from './storage/sublog.ts';

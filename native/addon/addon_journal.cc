@@ -7,6 +7,7 @@
 
 #include <utility>
 
+#include "addon/addon_index.h"
 #include "addon/addon_task.h"
 #include "base/assert.h"
 
@@ -14,16 +15,6 @@ namespace scriptorium::addon {
 namespace {
 
 constexpr uint64_t kDefaultScrubBytesPerSecond = 4 << 20;
-
-// Returns `bytes` bytes for the result of a read: the start of the caller's buffer `offered` if that is large enough,
-// and otherwise new memory.
-Napi::Uint8Array MemoryFor(Napi::Env env, const Napi::Value& offered, size_t bytes) {
-  if (!offered.IsTypedArray() || offered.As<Napi::TypedArray>().ByteLength() < bytes) {
-    return Napi::Uint8Array::New(env, bytes);
-  }
-  const auto memory = offered.As<Napi::TypedArray>();
-  return Napi::Uint8Array::New(env, bytes, memory.ArrayBuffer(), memory.ByteOffset());
-}
 
 // Reads the options maxBlockBytes and blocksInFlight from `given`. An absent option leaves its output unchanged.
 Status ReadBlockLimits(const Napi::Object& given, size_t* max_block_bytes, uint32_t* blocks_in_flight) {
@@ -294,8 +285,19 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
       [this](Napi::Env env) -> Napi::Value {
         Deliver(env);
         ReleaseHandles(env);
+        FreeJournal();
         return env.Undefined();
       });
+}
+
+// Frees the closed journal now. The garbage collector does not know how much it holds, and could wait for a long time.
+void NativeJournal::FreeJournal() {
+  final_ = {journal_->stats(), journal_->Sublogs(), {}, journal_->Damage()};
+  journal_->VisitIndex([&](const LogIndex& index, Position) {
+    for (const auto& [sublog, log] : index.sublogs()) final_.summaries[sublog] = log.Summary();
+  });
+  reads_.reset();
+  journal_.reset();
 }
 
 // Finishes an appending call: throws its error, or returns its write sequence number to JavaScript.
@@ -486,16 +488,21 @@ Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
   return ReadPlanned(info.Env(), std::move(plan), info[3]);
 }
 
-Napi::Value NativeJournal::ReadThrough(const Napi::CallbackInfo& info) {
+Napi::Value NativeJournal::Extent(const Napi::CallbackInfo& info) {
+  return CheckOpen(info.Env()) ? FindExtent(*journal_, info) : info.Env().Undefined();
+}
+
+Napi::Value NativeJournal::BeginPass(const Napi::CallbackInfo& info) {
+  return CheckOpen(info.Env()) ? addon::BeginPass(*journal_, info.Env()) : info.Env().Undefined();
+}
+
+Napi::Value NativeJournal::ReadPass(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
-  const Result<ReadRequest> request = ToReadRequest(info);
-  if (!request.ok()) return Throw(info.Env(), request.status());
-  const auto [sublog, index, max_bytes] = request.value();
-  return ReadPlanned(info.Env(), journal_->PlanReadThrough(sublog, index, max_bytes), info[3]);
+  return ReadPlanned(info.Env(), PlanPass(*journal_, info), info.Env().Undefined());
 }
 
 // Returns a promise of the batches in `plan`. Recent batches are copied from memory immediately. Older batches are read
-// from disk on the thread of `reads_`.
+// from disk on the threads of `reads_`.
 Napi::Value NativeJournal::ReadPlanned(Napi::Env env, Result<ReadPlan> plan, const Napi::Value& memory) {
   if (!plan.ok()) return Rejected(env, plan.status());
   Napi::Uint8Array bytes = MemoryFor(env, memory, plan.value().bytes);
@@ -510,7 +517,7 @@ Napi::Value NativeJournal::ReadPlanned(Napi::Env env, Result<ReadPlan> plan, con
   ++pending_reads_;
   UpdateReference(env);
   const Napi::Value promise = read->deferred.Promise();
-  reads_->Submit(std::move(plan.value()), bytes.Data(), [this, read](Status status) {
+  reads_->Submit(plan.value(), bytes.Data(), [this, read](Status status) {
     {
       const std::lock_guard lock(mutex_);
       answered_.push_back({read, std::move(status)});
@@ -554,14 +561,14 @@ Napi::Value NativeJournal::SublogState(const Napi::CallbackInfo& info) {
   if (!CheckRecovered(info.Env())) return info.Env().Undefined();
   Result<uint64_t> sublog = ToInteger(info[0], "sublog");
   if (!sublog.ok()) return Throw(info.Env(), sublog.status());
-  Napi::Value answer;
-  journal_->VisitSublog(sublog.value(), [&](const Sublog& log) { answer = ToObject(info.Env(), log); });
-  return answer;
+  if (journal_ == nullptr) return ToObject(info.Env(), final_.summaries[sublog.value()]);
+  const auto summarize = [&](const LogIndex& index, Position) { return index.Find(sublog.value()).Summary(); };
+  return ToObject(info.Env(), journal_->VisitIndex(summarize));
 }
 
 Napi::Value NativeJournal::Sublogs(const Napi::CallbackInfo& info) {
   if (!CheckRecovered(info.Env())) return info.Env().Undefined();
-  const std::vector<uint64_t> sublogs = journal_->Sublogs();
+  const std::vector<uint64_t> sublogs = journal_ == nullptr ? final_.sublogs : journal_->Sublogs();
   Napi::Array answer = Napi::Array::New(info.Env(), sublogs.size());
   for (uint32_t at = 0; at < sublogs.size(); ++at) answer[at] = ToNumber(info.Env(), sublogs[at]);
   return answer;
@@ -576,9 +583,23 @@ Napi::Value NativeJournal::Repair(const Napi::CallbackInfo& info) {
   return WriteSequence(info.Env(), journal_->Repair(batch.value(), stamp.value()));
 }
 
+Napi::Value NativeJournal::MarkLost(const Napi::CallbackInfo& info) {
+  if (!CheckOpen(info.Env())) return info.Env().Undefined();
+  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(info.Env(), sublog.status());
+  Result<uint64_t> first_index = ToInteger(info[1], "firstIndex");
+  if (!first_index.ok()) return Throw(info.Env(), first_index.status());
+  return WriteSequence(info.Env(), journal_->MarkLost(sublog.value(), first_index.value()));
+}
+
+// JavaScript: holdSegments(isHeld). Does nothing once the journal is closed.
+void NativeJournal::HoldSegments(const Napi::CallbackInfo& info) {
+  if (usable_) journal_->HoldSegments(IsTrue(info[0]));
+}
+
 Napi::Value NativeJournal::Damage(const Napi::CallbackInfo& info) {
   if (!CheckRecovered(info.Env())) return info.Env().Undefined();
-  return ToArray(info.Env(), journal_->Damage());
+  return ToArray(info.Env(), journal_ == nullptr ? final_.damage : journal_->Damage());
 }
 
 // JavaScript: limitBlocks({ maxBlockBytes, blocksInFlight }). An omitted limit returns to the value with which the
@@ -602,7 +623,7 @@ Napi::Value NativeJournal::LimitBlocks(const Napi::CallbackInfo& info) {
 Napi::Value NativeJournal::Stats(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   if (!CheckRecovered(env)) return env.Undefined();
-  const JournalStats stats = journal_->stats();
+  const JournalStats stats = journal_ == nullptr ? final_.stats : journal_->stats();
   Napi::Object object = Napi::Object::New(env);
   object["blocks"] = ToNumber(env, stats.blocks);
   object["blockBytes"] = ToNumber(env, stats.block_bytes);

@@ -54,7 +54,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::SaveCommitHint>("saveCommitHint"),
                         InstanceMethod<&NativeJournal::Apply>("apply"),
                         InstanceMethod<&NativeJournal::Read>("read"),
-                        InstanceMethod<&NativeJournal::ReadThrough>("readThrough"),
+                        InstanceMethod<&NativeJournal::Extent>("extent"),
+                        InstanceMethod<&NativeJournal::BeginPass>("beginPass"),
+                        InstanceMethod<&NativeJournal::ReadPass>("readPass"),
                         InstanceMethod<&NativeJournal::SublogState>("sublog"),
                         InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
                         InstanceMethod<&NativeJournal::CanTruncateFrom>("canTruncateFrom"),
@@ -63,6 +65,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::GiveUpFreeSegments>("giveUpFreeSegments"),
                         InstanceMethod<&NativeJournal::Reclaim>("reclaim"),
                         InstanceMethod<&NativeJournal::Repair>("repair"),
+                        InstanceMethod<&NativeJournal::MarkLost>("markLost"),
+                        InstanceMethod<&NativeJournal::HoldSegments>("holdSegments"),
                         InstanceMethod<&NativeJournal::Damage>("damage"),
                         InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"),
                         InstanceMethod<&NativeJournal::Stats>("stats")});
@@ -99,6 +103,14 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     std::shared_ptr<Link> link;
     Napi::FunctionReference on_handed_back;
   };
+  // What JavaScript can still ask for after close(), when the journal's memory and descriptors have been freed.
+  struct FinalState {
+    JournalStats stats;
+    std::vector<uint64_t> sublogs;
+    std::map<uint64_t, SublogSummary> summaries;
+    std::vector<DamagedRange> damage;
+  };
+  void FreeJournal();
   Status ReadOptions(const Napi::Object& given);
   Status ReadWriteOptions(const Napi::Object& given);
 
@@ -178,7 +190,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value SaveIndexTerm(const Napi::CallbackInfo& info, IndexTermCall call);
   Napi::Value Apply(const Napi::CallbackInfo& info);
   Napi::Value Read(const Napi::CallbackInfo& info);
-  Napi::Value ReadThrough(const Napi::CallbackInfo& info);
+  Napi::Value Extent(const Napi::CallbackInfo& info);
+  Napi::Value BeginPass(const Napi::CallbackInfo& info);
+  Napi::Value ReadPass(const Napi::CallbackInfo& info);
   Napi::Value ReadPlanned(Napi::Env env, Result<ReadPlan> plan, const Napi::Value& memory);
   Napi::Value SublogState(const Napi::CallbackInfo& info);
   Napi::Value FindBulk(const Napi::CallbackInfo& info);
@@ -187,6 +201,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void GiveUpFreeSegments(const Napi::CallbackInfo& info);
   Napi::Value Sublogs(const Napi::CallbackInfo& info);
   Napi::Value Repair(const Napi::CallbackInfo& info);
+  Napi::Value MarkLost(const Napi::CallbackInfo& info);
+  void HoldSegments(const Napi::CallbackInfo& info);
   Napi::Value Damage(const Napi::CallbackInfo& info);
   Napi::Value LimitBlocks(const Napi::CallbackInfo& info);
   Napi::Value Stats(const Napi::CallbackInfo& info);
@@ -234,8 +250,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     handed_back_ = true;
     WakeUp();
   }};
-  std::map<uint64_t, Loan> loans_;  // By sublog. There is one for each grant.
-  std::unique_ptr<Journal> journal_;
+  std::map<uint64_t, Loan> loans_;    // By sublog. There is one for each grant.
+  std::unique_ptr<Journal> journal_;  // Null before open() has succeeded, and after close() has ended.
+  FinalState final_{};
   std::unique_ptr<ReadQueue> reads_;
   bool opened_ = false;                                // True once open() was called.
   bool recovered_ = false;                             // True once open() has succeeded. Stays true after close().
@@ -257,7 +274,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   std::atomic<bool> is_wake_queued_{false};  // True while a call of `wake_` is queued.
   std::atomic<uint64_t> durable_write_sequence_{0};
   std::atomic<uint64_t> counted_write_sequence_{0};  // The last sync whose duration the fast path reports.
-  std::mutex mutex_;  // Guards the fields below, which the journal's threads write.
+  std::mutex mutex_;                                 // Guards the fields below, which the journal's threads write.
   Status failure_;
   std::vector<AnsweredRead> answered_;
   std::vector<DamagedRange> damage_;  // Damaged ranges not yet reported to JavaScript.

@@ -198,35 +198,36 @@ Napi::Object ToObject(Napi::Env env, const RecoveryReport& report) {
   return object;
 }
 
-Napi::Object ToObject(Napi::Env env, const Sublog& log) {
+Napi::Object ToObject(Napi::Env env, const SublogSummary& summary) {
+  const SublogBase& log = summary.base;
   Napi::Object hard_state = Napi::Object::New(env);
-  hard_state["term"] = ToNumber(env, log.hard_state().term);
-  if (log.hard_state().voted_for == Id128{}) {
+  hard_state["term"] = ToNumber(env, log.hard_state.term);
+  if (log.hard_state.voted_for == Id128{}) {
     hard_state["votedFor"] = env.Null();
   } else {
-    hard_state["votedFor"] = Napi::String::New(env, ToHex(log.hard_state().voted_for));
+    hard_state["votedFor"] = Napi::String::New(env, ToHex(log.hard_state.voted_for));
   }
-  Napi::Array term_runs = Napi::Array::New(env, log.term_runs().size());
-  for (uint32_t at = 0; at < log.term_runs().size(); ++at) {
+  Napi::Array term_runs = Napi::Array::New(env, log.term_runs.size());
+  for (uint32_t at = 0; at < log.term_runs.size(); ++at) {
     Napi::Object run = Napi::Object::New(env);
-    run["term"] = ToNumber(env, log.term_runs()[at].term);
-    run["firstIndex"] = ToNumber(env, log.term_runs()[at].first_index);
+    run["term"] = ToNumber(env, log.term_runs[at].term);
+    run["firstIndex"] = ToNumber(env, log.term_runs[at].first_index);
     term_runs[at] = run;
   }
-  Napi::Array configurations = Napi::Array::New(env, log.configurations().size());
-  for (uint32_t at = 0; at < log.configurations().size(); ++at) {
-    configurations[at] = ToNumber(env, log.configurations()[at]);
+  Napi::Array configurations = Napi::Array::New(env, log.configurations.size());
+  for (uint32_t at = 0; at < log.configurations.size(); ++at) {
+    configurations[at] = ToNumber(env, log.configurations[at]);
   }
   Napi::Object object = Napi::Object::New(env);
-  object["logStart"] = ToObject(env, log.log_start());
-  object["tail"] = ToObject(env, log.tail());
+  object["logStart"] = ToObject(env, log.log_start);
+  object["tail"] = ToObject(env, log.tail);
   object["hardState"] = hard_state;
-  object["commitHint"] = ToObject(env, log.commit_hint());
+  object["commitHint"] = ToObject(env, log.commit_hint);
   object["termRuns"] = term_runs;
   object["configurations"] = configurations;
-  object["batches"] = ToNumber(env, log.batches().size());
-  object["bytes"] = ToNumber(env, log.bytes());
-  SetValue(object, log.value());
+  object["batches"] = ToNumber(env, summary.batches);
+  object["bytes"] = ToNumber(env, summary.bytes);
+  SetValue(object, log.value);
   return object;
 }
 
@@ -273,6 +274,7 @@ Napi::Object ToObject(Napi::Env env, const Inspection& inspection) {
     logs[at] = log;
   }
   object["logs"] = logs;
+  object["lost"] = ToArray(env, inspection.lost);
   Napi::Array blocks = Napi::Array::New(env, inspection.blocks.size());
   for (uint32_t at = 0; at < inspection.blocks.size(); ++at) {
     const BlockSummary& summary = inspection.blocks[at];

@@ -44,7 +44,7 @@ Result<std::string> ToDirectory(const Napi::Value& value);
 Result<HardState> ToHardState(const Napi::Value& term, const Napi::Value& voted_for);
 Result<FastPath::Grant> ToGrant(const Napi::Value& value);
 Result<Change> ToChange(const Napi::Value& value);
-// The first three arguments of the JavaScript methods read() and readThrough().
+// The first three arguments of the JavaScript methods read() and extent().
 struct ReadRequest {
   uint64_t sublog;
   uint64_t index;
@@ -56,7 +56,7 @@ Napi::Value StringOrNull(Napi::Env env, const std::string& text);
 Napi::Object ToObject(Napi::Env env, const IndexTerm& value);
 Napi::Object ToObject(Napi::Env env, const Identity& identity);
 Napi::Object ToObject(Napi::Env env, const RecoveryReport& report);
-Napi::Object ToObject(Napi::Env env, const Sublog& log);
+Napi::Object ToObject(Napi::Env env, const SublogSummary& log);
 Napi::Object ToObject(Napi::Env env, const DamagedRange& range);
 Napi::Array ToArray(Napi::Env env, const std::vector<DamagedRange>& ranges);
 Napi::Object ToObject(Napi::Env env, const Inspection& inspection);

@@ -8,8 +8,6 @@
 namespace scriptorium {
 namespace {
 
-constexpr uint8_t kNoop = 0;  // The kind of a batch whose entries carry no command.
-
 Status Bad(const char* what) { return Status(Code::kBadBatch, std::string("batch refused: ") + what); }
 
 // Reads the header of a batch and checks all fields except the checksums. `bytes` must hold at least the header.
@@ -35,7 +33,7 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
   // Each log entry takes at least 4 bytes, for its length, so the size of the content limits the number of entries.
   // A no-op batch is exempt. It stores one entry but may count many, which lets the log skip a range of indexes.
-  const uint32_t stored = header.kind == kNoop ? 1 : header.count;
+  const uint32_t stored = header.kind == kBatchNoop ? 1 : header.count;
   if (header.content_bytes / 4 < stored) return Bad("more entries than its content can hold");
   if (header.bytes() > bytes.size()) return Bad("shorter than its header says");
   return header;
@@ -45,6 +43,21 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
 // Returns true if that field matches the checksum that follows it.
 bool HasValidPlace(const uint8_t* batch) {
   return Load<uint32_t>(batch + kPlaceOffset + kPlaceBytes) == Crc32c(batch + kPlaceOffset, kPlaceBytes);
+}
+
+void WriteHeader(const BatchHeader& header, uint8_t* at) {
+  std::memset(at, 0, kBatchHeaderBytes);
+  Store<uint32_t>(at, kBatchMagic);
+  at[4] = kBatchVersion;
+  at[5] = header.kind;
+  Store<uint64_t>(at + 8, header.sublog);
+  Store<uint64_t>(at + 16, header.term);
+  Store<uint64_t>(at + 24, header.first_index);
+  Store<uint64_t>(at + 32, header.timestamp_millis);
+  Store<uint32_t>(at + 40, header.count);
+  Store<uint32_t>(at + 44, header.content_bytes);
+  Store<uint32_t>(at + 48, header.content_crc);
+  Store<uint32_t>(at + 52, Crc32c(at, 52));
 }
 
 }  // namespace
@@ -110,19 +123,19 @@ void SetSublog(uint8_t* batch, uint64_t sublog) {
 
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes) {
   SCRIPTORIUM_ASSERT(bytes.size() >= known.bytes(), "the buffer holds the whole lost batch");
-  uint8_t* at = bytes.data();
-  std::memset(at, 0, kBatchHeaderBytes);
-  Store<uint32_t>(at, kBatchMagic);
-  at[4] = kBatchVersion;
-  at[5] = known.kind;
-  Store<uint64_t>(at + 8, known.sublog);
-  Store<uint64_t>(at + 16, known.term);
-  Store<uint64_t>(at + 24, known.first_index);
-  Store<uint64_t>(at + 32, kLostTime);
-  Store<uint32_t>(at + 40, known.count);
-  Store<uint32_t>(at + 44, known.content_bytes);
-  Store<uint32_t>(at + 48, ~Crc32c(at + kBatchHeaderBytes, known.content_bytes));
-  Store<uint32_t>(at + 52, Crc32c(at, 52));
+  BatchHeader lost = known;
+  lost.timestamp_millis = kLostTime;
+  lost.content_crc = ~Crc32c(bytes.data() + kBatchHeaderBytes, known.content_bytes);
+  WriteHeader(lost, bytes.data());
+}
+
+std::vector<uint8_t> MakePlaceholder(const BatchHeader& damaged) {
+  std::vector<uint8_t> bytes(damaged.bytes(), 0xff);
+  BatchHeader placeholder = damaged;
+  placeholder.kind = kBatchNoop;
+  placeholder.content_crc = Crc32c(bytes.data() + kBatchHeaderBytes, damaged.content_bytes);
+  WriteHeader(placeholder, bytes.data());
+  return bytes;
 }
 
 Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes) {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "base/status.h"
 
@@ -20,6 +21,7 @@ inline constexpr size_t kMaxBatchBytes = 4 << 20;
 inline constexpr uint64_t kMaxInteger = (uint64_t{1} << 53) - 1;
 
 // Some values of BatchHeader::kind. docs/internals/wire-format.md lists all kinds.
+inline constexpr uint8_t kBatchNoop = 0;
 inline constexpr uint8_t kBatchCommand = 1;
 inline constexpr uint8_t kBatchConfiguration = 2;
 inline constexpr uint8_t kBatchSynthetic = 5;
@@ -92,6 +94,11 @@ void SetSublog(uint8_t* batch, uint64_t sublog);
 // from `known`. The content checksum is wrong on purpose, so that readers still reject the batch after compaction has
 // copied it to another segment.
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes);
+
+// Returns a valid no-op batch with the indexes and the size of `damaged`. In a DurableLog, such a batch stands for
+// entries whose loss the user has accepted. Its content begins with an impossible length, so that release 0.3.0, which
+// would look for entries in it, fails instead.
+std::vector<uint8_t> MakePlaceholder(const BatchHeader& damaged);
 
 }  // namespace scriptorium
 

@@ -10,9 +10,6 @@
 namespace scriptorium {
 namespace {
 
-// Maximum size in bytes of the footer entry that lists a batch. It has one byte for type and kind, and then six
-// varints: sublog, term and first index (up to 8 bytes each), and count, offset and length (up to 5 bytes each).
-constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5;
 // A footer is written as one or more journal records, each in its own block. The payload of each is a prefix followed
 // by a chunk of the footer's entries. In the first record, the prefix says how many base records the segment has. In
 // the others, it is 0.

@@ -16,6 +16,9 @@
 namespace scriptorium {
 
 inline constexpr size_t kMaxFooterBlockBytes = 1 << 20;
+// Maximum size in bytes of the footer entry that lists a batch. It has one byte for type and kind, and then six
+// varints: sublog, term and first index (up to 8 bytes each), and count, offset and length (up to 5 bytes each).
+inline constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5;
 
 // One record of a segment, as the footer lists it.
 struct FooterEntry {

@@ -131,6 +131,11 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
   return result;
 }
 
+bool HasNonceOf(File& file, const SegmentHeader& header, uint32_t alignment) {
+  AlignedBuffer bytes(alignment, alignment);
+  return ReadFully(file, bytes.data(), bytes.size(), 0).ok() && Load<uint64_t>(bytes.data() + 56) == header.nonce;
+}
+
 Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header) {
   if (!header.used_before) return PriorContent();
   const uint64_t table_bytes = PriorTableBytes(header.segment_bytes);

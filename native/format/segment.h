@@ -92,6 +92,10 @@ struct ReadSegmentHeader {
 // Reads a segment's header. Errors: CORRUPT, UNSUPPORTED_FORMAT, and WRONG_IDENTITY for a segment of another directory.
 Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const Identity& identity);
 
+// Returns true if the file's first header still has the nonce of `header`. This reads only one unit of `alignment`
+// bytes, and checks nothing else. So after false, ask LoadSegmentHeader().
+bool HasNonceOf(File& file, const SegmentHeader& header, uint32_t alignment);
+
 // Loads the checksums of the data that the file contained before its reuse. Returns CORRUPT if they are damaged.
 Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header);
 

@@ -2,8 +2,9 @@
 // overwrites, zeroes or copies a range of a file, truncates the file, or gives a block correct checksums again.
 //
 // InspectDirectory() must not modify the directory. If Journal::Open() refuses the directory, the inspection must
-// refuse it too.
+// refuse it too. A view that was opened on an earlier state of the directory must survive a refresh.
 #include "fuzz/fuzz.h"
+#include "journal/journal_view.h"
 #include "test/support/fixture.h"
 #include "tools/inspect.h"
 
@@ -13,13 +14,13 @@ using namespace scriptorium::test;
 
 namespace {
 
-DiskImage MakeDirectoryImage() {
+DiskImage MakeDirectoryImage(uint64_t batches) {
   FaultFileSystem disk(7);
   REQUIRE(Journal::Format(disk, TinyFormat()).ok());
   Recorder recorder;
   Result<std::unique_ptr<Journal>> journal = Journal::Open(disk, TinyOpen(), recorder);
   REQUIRE(journal.ok());
-  for (uint64_t index = 1; index <= 14; ++index) {
+  for (uint64_t index = 1; index <= batches; ++index) {
     REQUIRE(journal.value()->SaveHardState(0, {index, {}}).ok());
     REQUIRE(journal.value()->Append(MakeBatch(index % 2, index, (index + 1) / 2, 1, 9000)).ok());
     while (journal.value()->Drive(true)) continue;
@@ -65,10 +66,26 @@ void ChangeContent(std::vector<uint8_t>* content, Input* input) {
   }
 }
 
+void RefreshViewTo(const FaultFileSystem& later) {
+  static const DiskImage& earlier = *new DiskImage(MakeDirectoryImage(2));
+  const auto disk = FaultFileSystem::FromImage(earlier, 1);
+  const auto view = JournalView::Open(*disk, kDirectory, {});
+  REQUIRE(view.ok());
+  for (const std::string& path : later.Paths()) disk->SetContent(path, later.Content(path));
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    if (!view.value()->Refresh().ok()) continue;
+    const ReadPlan plan = view.value()->VisitIndex(
+        [](const LogIndex& index, Position end) { return DiskOrder(index).Next(index, end, 1 << 20); });
+    Bytes bytes(plan.bytes);
+    (void)view.value()->Read(plan, bytes.data());
+  }
+  REQUIRE(disk->operations() < 20'000);
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  static const DiskImage& healthy = *new DiskImage(MakeDirectoryImage());
+  static const DiskImage& healthy = *new DiskImage(MakeDirectoryImage(14));
   Input input(data, size);
   const auto disk = FaultFileSystem::FromImage(healthy, 1);
   const std::vector<std::string> paths = disk->Paths();
@@ -78,6 +95,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     ChangeContent(&content, &input);
     disk->SetContent(path, std::move(content));
   }
+  RefreshViewTo(*disk);
   const uint64_t before = disk->Image().Fingerprint();
   const Inspection inspection = InspectDirectory(*disk, kDirectory, 4);
   REQUIRE(disk->Image().Fingerprint() == before);

@@ -14,19 +14,20 @@ std::string Number(uint64_t number) { return std::to_string(number); }
 
 BatchEntry EntryOf(const BatchHeader& batch, Position at) {
   const auto bytes = static_cast<uint32_t>(batch.bytes());
-  return {batch.first_index, at.segment, at.offset, bytes, IsBulk(batch.kind) && bytes >= kStubBytes};
+  return {batch.first_index,       at.segment, at.offset, bytes, IsBulk(batch.kind) && bytes >= kStubBytes,
+          batch.kind == kBatchNoop};
 }
 
 }  // namespace
 
-Status Sublog::CheckAppend(const BatchHeader& batch) const {
-  if (batch.first_index != tail_.index + 1) {
+Status CheckFollows(IndexTerm tail, const BatchHeader& batch) {
+  if (batch.first_index != tail.index + 1) {
     return Status(Code::kBadOption, "a batch at index " + Number(batch.first_index) +
-                                        " must directly follow the last index, " + Number(tail_.index));
+                                        " must directly follow the last index, " + Number(tail.index));
   }
-  if (batch.term < tail_.term) {
+  if (batch.term < tail.term) {
     return Status(Code::kBadOption,
-                  "a batch of term " + Number(batch.term) + " cannot follow an entry of term " + Number(tail_.term));
+                  "a batch of term " + Number(batch.term) + " cannot follow an entry of term " + Number(tail.term));
   }
   return Status();
 }
@@ -260,11 +261,19 @@ const Sublog& LogIndex::Find(uint64_t sublog) const {
   return found == locations_.end() ? empty : *found->second;
 }
 
+Status LogIndex::CheckMake(const std::set<uint64_t>& sublogs) const {
+  size_t count = sublogs_.size();
+  for (const uint64_t sublog : sublogs) {
+    if (sublog > kMaxInteger) return Status(Code::kBadOption, "the number of a sublog must be below 2^53");
+    if (!locations_.contains(sublog)) ++count;
+  }
+  return count > kMaxSublogs ? Status(Code::kBadOption, "a directory can hold at most 65536 sublogs") : Status();
+}
+
 Result<Sublog*> LogIndex::Make(uint64_t sublog) {
   const auto found = locations_.find(sublog);
   if (found != locations_.end()) return found->second;
-  if (sublog > kMaxInteger) return Status(Code::kBadOption, "the number of a sublog must be below 2^53");
-  if (sublogs_.size() >= kMaxSublogs) return Status(Code::kBadOption, "a directory can hold at most 65536 sublogs");
+  if (Status status = CheckMake({sublog}); !status.ok()) return status;
   Sublog* made = &sublogs_.emplace(sublog, Sublog(use_.get())).first->second;
   locations_.emplace(sublog, made);
   return made;
@@ -290,6 +299,12 @@ Status LogIndex::Replay(const FooterEntry& entry, uint32_t segment) {
   return ReplayBatch(entry.batch, entry.type == RecordType::kMovedBatch, {segment, entry.offset});
 }
 
+void LogIndex::NoteChange(uint64_t sublog, uint64_t cut_from) {
+  if (!changes_) return;
+  uint64_t& lowest = changes_->try_emplace(sublog, kNoCut).first->second;
+  lowest = std::min(lowest, cut_from);
+}
+
 Status LogIndex::ReplayBatch(const BatchHeader& batch, bool moved, Position at) {
   Result<Sublog*> log = Make(batch.sublog);
   if (!log.ok()) return log.status();
@@ -300,7 +315,10 @@ Status LogIndex::ReplayBatch(const BatchHeader& batch, bool moved, Position at) 
     log.value()->ApplyMove(batch, at);
   } else {
     log.value()->ApplyAppend(batch, at);
+    NoteChange(batch.sublog);
   }
+  // The block of a damaged batch that compaction has moved passes its checksum, so only the batch's header tells.
+  if (batch.lost()) log.value()->MarkDamaged(batch.first_index, at, std::nullopt);
   return Status();
 }
 
@@ -365,6 +383,7 @@ Status LogIndex::ReplaySmall(RecordType type, uint64_t sublog, std::span<const u
   Result<Sublog*> made = Make(sublog);
   if (!made.ok()) return made.status();
   Sublog& log = *made.value();
+  NoteChange(sublog);
   switch (type) {
     case RecordType::kHardState: {
       if (size != kHardStateBytes) return wrong_size;
@@ -378,6 +397,7 @@ Status LogIndex::ReplaySmall(RecordType type, uint64_t sublog, std::span<const u
       if (size != kTruncateSuffixBytes) return wrong_size;
       const auto from = Load<uint64_t>(bytes);
       if (Status status = log.CheckTruncateAnywhere(from); !status.ok()) return status;
+      if (from <= log.tail().index) NoteChange(sublog, from);
       log.ApplyTruncateSuffix(from);
       return Status();
     }

@@ -18,7 +18,9 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "base/assert.h"
@@ -46,8 +48,10 @@ struct BatchEntry {
   uint32_t offset;       // Offset of the batch in its segment, in bytes.
   uint32_t bytes;        // Size of the batch with its header.
   bool is_bulk = false;  // True if the batch holds bulk data, such as part of an out-of-line value, and not commands.
+  bool is_noop = false;  // True if the batch takes up its indexes, but has no entries to read.
 
   bool hole() const { return segment == 0; }
+  Position place() const { return {segment, offset}; }
 };
 
 // A range of indexes, `from` to `to` inclusive, that is part of a log but cannot be read from this disk.
@@ -58,13 +62,23 @@ struct DamagedRange {
   Position at;  // Place of the damaged batch; segment 0 if the batch is missing from the disk.
 };
 
+// The state of a sublog, without the places of its batches.
+struct SublogSummary {
+  SublogBase base;
+  uint64_t batches = 0;
+  uint64_t bytes = 0;
+};
+
+// Checks that `batch` may be appended to a sublog whose last entry is `tail`.
+Status CheckFollows(IndexTerm tail, const BatchHeader& batch);
+
 // The index of one sublog. A parameter `size_t at` selects the batch `batches()[at]`.
 class Sublog {
  public:
   // `use` counts how many bytes of each segment are still needed. It is optional and must outlive this object.
   explicit Sublog(SegmentUse* use = nullptr) : use_(use) {}
 
-  Status CheckAppend(const BatchHeader& batch) const;
+  Status CheckAppend(const BatchHeader& batch) const { return CheckFollows(tail_, batch); }
   void ApplyAppend(const BatchHeader& batch, Position at);
   // Refuses a state whose term is lower than the stored term, or that changes the vote within a term (R1).
   Status CheckHardState(const HardState& state) const;
@@ -113,6 +127,7 @@ class Sublog {
   bool is_deleted() const { return log_start_ == kDeletedStart; }
   // Returns the sublog's "base": all of its state except the batches. Each new segment stores it in a base record.
   SublogBase Base() const;
+  SublogSummary Summary() const { return {Base(), batches_.size(), bytes_}; }
   // Sets the initial state of a sublog from `base`. A base does not say where the batches are stored, so all entries
   // of the log start out as one hole.
   void Adopt(const SublogBase& base);
@@ -178,6 +193,8 @@ class LogIndex {
   const Sublog& Find(uint64_t sublog) const;
   // Returns the sublog with the number `sublog`, and creates it if it is new. Fails beyond kMaxSublogs sublogs.
   Result<Sublog*> Make(uint64_t sublog);
+  // Succeeds if Make() would succeed for all of `sublogs`.
+  Status CheckMake(const std::set<uint64_t>& sublogs) const;
   // Checks a record read from disk, and updates the index. `block` is the position of the block that holds the record.
   Status Replay(const Record& record, Position block);
   // Like the above, for a record that is known only from the footer of `segment`.
@@ -198,7 +215,14 @@ class LogIndex {
   std::vector<DamagedRange> Damage() const;
   const SegmentUse& use() const { return *use_; }
 
+  // For each sublog that Replay() has changed: the lowest index from which a suffix was cut, or kNoCut.
+  using Changes = std::map<uint64_t, uint64_t>;
+  static constexpr uint64_t kNoCut = UINT64_MAX;
+  // Returns the changes since the previous call. The index notes changes only from the first call on.
+  Changes TakeChanges() { return std::exchange(changes_, Changes()).value_or(Changes()); }
+
  private:
+  void NoteChange(uint64_t sublog, uint64_t cut_from = kNoCut);
   Status ReplayBatch(const BatchHeader& batch, bool moved, Position at);
   Status ReplaySmall(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
 
@@ -206,6 +230,7 @@ class LogIndex {
   std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();
   std::map<uint64_t, Sublog> sublogs_;
   size_t value_bytes_ = 0;
+  std::optional<Changes> changes_;
   // Points into `sublogs_`, to make the lookup on every append fast. Sublogs are never removed, so pointers stay valid.
   std::unordered_map<uint64_t, Sublog*> locations_;
 };

@@ -62,8 +62,9 @@ struct Volume {
   std::string file_system;    // Type of the file system: "ext4", "xfs", "tmpfs", …
   bool direct = false;        // Whether files on this volume can be opened with O_DIRECT.
   uint32_t alignment = 4096;  // Offsets, lengths and memory for O_DIRECT must be multiples of this number of bytes.
-  bool syncs_writes = false;  // True if a write with the flag RWF_DSYNC is durable as soon as the write returns.
-  bool forgets = false;       // True if a power cut may erase even synced files, as on tmpfs.
+  uint32_t read_alignment = 4096;  // The same for reads, which may use a disk's smaller logical sectors.
+  bool syncs_writes = false;       // True if a write with the flag RWF_DSYNC is durable as soon as the write returns.
+  bool forgets = false;            // True if a power cut may erase even synced files, as on tmpfs.
   std::string durability_warning;  // Reason why acknowledged data may be lost on this volume; empty if there is none.
 };
 

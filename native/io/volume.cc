@@ -19,6 +19,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/aligned_buffer.h"
 #include "base/little_endian.h"
 #include "io/descriptor.h"
 #include "io/file.h"
@@ -105,6 +106,15 @@ std::string Unescaped(const std::string& path) {
   return plain;
 }
 
+// Returns a warning unless the file system is known to keep what was synced, or else an empty string.
+//
+// A FUSE server may drop a sync, or keep files of its own that no sync reaches. gocryptfs 2.3 has such a file in each
+// folder, and loses a new folder in a power cut although the folder and its parent were synced.
+std::string WarnAboutType(const std::string& file_system, const std::optional<Mount>& mount) {
+  if (file_system != "fuse" && !file_system.starts_with("0x")) return "";
+  return (mount ? mount->type : file_system) + " is not a file system that is known to keep synced data in a power cut";
+}
+
 // Describes an overlay file system, as containers use. Its durability is that of its upper directory, which takes the
 // writes. `descriptor` is an open file in the overlay.
 void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* volume) {
@@ -125,6 +135,8 @@ void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* 
     // The upper directory is not visible to this process, as is usual in a container, so its file system is unknown.
     // LiesOnDevice() has found no block device, so assume that the upper directory is in memory.
     MarkVolatile(volume, "the overlay does not appear to be backed by a disk" + named);
+  } else if (std::string warning = WarnAboutType(under, std::nullopt); !warning.empty()) {
+    volume->durability_warning = "the overlay is backed by " + under + named + ", and " + warning;
   }
 }
 
@@ -184,7 +196,8 @@ Result<Volume> DescribeVolume(const std::string& directory) {
   const Descriptor plain = OpenDescriptor(AT_FDCWD, probe, flags);
   if (plain.number() < 0) return FromErrno(errno, "open", probe);
   const std::optional<Mount> mount = MountOf(plain.number());
-  if (mount) volume.durability_warning = WarnAbout(*mount);
+  volume.durability_warning = WarnAboutType(volume.file_system, mount);
+  if (mount && volume.durability_warning.empty()) volume.durability_warning = WarnAbout(*mount);
   if (volume.file_system == "overlay") {
     DescribeOverlay(plain.number(), mount, &volume);
     if (volume.forgets) return volume;
@@ -201,6 +214,12 @@ Result<Volume> DescribeVolume(const std::string& directory) {
   const std::optional<uint32_t> alignment = DirectAlignmentIn(directory, direct.number());
   volume.direct = alignment != 0;
   volume.alignment = std::max<uint32_t>(volume.alignment, alignment.value_or(0));
+  if (volume.direct && !volume.syncs_writes && volume.alignment <= kMaxAlignment) {
+    // mergerfs 2.33 opens a file for direct I/O, and then refuses to read or write it.
+    AlignedBuffer bytes(volume.alignment, volume.alignment);
+    volume.direct = pread(direct.number(), bytes.data(), bytes.size(), 0) >= 0 || errno != EINVAL;
+  }
+  if (volume.direct && alignment) volume.read_alignment = std::max<uint32_t>(*alignment, 512);
   return volume;
 }
 

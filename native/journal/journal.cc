@@ -30,6 +30,9 @@ Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, boo
     return Status(Code::kNoDirectIo, directory + ": direct I/O there needs an alignment of " +
                                          std::to_string(volume.value().alignment) + " bytes; the limit is 65536");
   }
+  if (volume.value().direct && !volume.value().syncs_writes) {
+    volume.value().direct = TakesDirectWrites(files, directory, volume.value());
+  }
   if (volume.value().forgets && !allow_buffered) {
     return Status(Code::kNoDirectIo,
                   directory + ": " + volume.value().durability_warning + "; use a disk, or allow buffered writes");
@@ -166,7 +169,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
   commit_ = std::make_unique<GroupCommit>(
       GroupCommit::Options{RoundUp(options.max_block_bytes, kMaxAlignment), options.max_pending_bytes, driven_by_,
                            blocks_in_flight_, options.batching, options.window_bytes},
-      GroupCommit::Start{{recovered.resume, report_.last_sequence + 1, recovered.next_ordinal, recovered.progress},
+      GroupCommit::Start{{recovered.resume, report_.last_sequence + 1, recovered.next_ordinal,
+                          recovered.walk ? recovered.walk->progress() : SegmentProgress()},
                          recovered.previous_crc,
                          NothingToSeal(),
                          report_.last_sequence - (report_.sealed ? 1 : 0)},
@@ -211,22 +215,6 @@ Result<uint64_t> Journal::Append(std::span<const uint8_t> batch, std::optional<u
   if (!parsed.ok()) return parsed.status();
   const std::lock_guard lock(admission_mutex_);
   return AppendParsed(parsed.value(), batch);
-}
-
-Result<uint64_t> Journal::FinishAndAppend(std::span<uint8_t> batches) {
-  std::vector<BatchHeader> headers;
-  size_t record_bytes = 0;
-  for (std::span<uint8_t> rest = batches; !rest.empty(); rest = rest.subspan(headers.back().bytes())) {
-    Result<BatchHeader> sealed = FinishBatch(rest);
-    if (!sealed.ok()) return sealed.status();
-    headers.push_back(sealed.value());
-    record_bytes += RecordBytes(sealed.value().bytes());
-  }
-  if (headers.empty()) return Status(Code::kBadBatch, "batch refused: none was given");
-  const std::lock_guard lock(admission_mutex_);
-  if (Status status = AdmitBesideReserve(record_bytes, false); !status.ok()) return status;
-  if (Status status = commit_->AdmitAll(headers.size(), record_bytes); !status.ok()) return status;
-  return AppendEach(headers, batches);
 }
 
 Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes,
@@ -318,21 +306,33 @@ Result<uint64_t> Journal::Repair(std::span<const uint8_t> batch, std::optional<u
   return taken;
 }
 
+Result<uint64_t> Journal::MarkLost(uint64_t sublog, uint64_t first_index) {
+  const Result<BatchHeader> damaged = VisitIndex([&](const LogIndex& index, Position) -> Result<BatchHeader> {
+    const Sublog& log = index.Find(sublog);
+    const uint64_t inside = std::max(first_index, log.log_start().index + 1);
+    if (inside <= log.tail().index) {
+      const size_t at = log.Find(inside);
+      if (log.Unreadable(at) && log.batches()[at].first_index == first_index) return log.Recall(sublog, first_index);
+    }
+    return Status(Code::kBadOption, "no damaged batch begins at index " + std::to_string(first_index));
+  });
+  if (!damaged.ok()) return damaged.status();
+  const std::vector<uint8_t> bytes = MakePlaceholder(damaged.value());
+  const BatchHeader header = ParseBatchHeader(bytes).value();
+  return Take(
+      RecordType::kMovedBatch, sublog, bytes, [&](const Sublog& log) { return log.CheckMove(header); },
+      [&](Sublog& log, Position at) { log.ApplyMove(header, at); });
+}
+
 std::vector<DamagedRange> Journal::Damage() const {
   std::lock_guard lock(mutex_);
   return index_.Damage();
 }
 
-// Compaction can move a durable batch to the end of the journal at any time. Compared with an earlier durable end, that
-// batch would look unwritten. So every plan reads the durable end only after it has locked the index.
 Result<ReadPlan> Journal::PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs) const {
-  std::lock_guard lock(mutex_);
-  return PlanFrom(index_, commit_->durable_end(), sublog, from_index, max_bytes, as_stubs);
-}
-
-Result<ReadPlan> Journal::PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const {
-  std::lock_guard lock(mutex_);
-  return PlanThrough(index_, commit_->durable_end(), sublog, last_index, max_bytes);
+  return VisitIndex([&](const LogIndex& index, Position durable_end) {
+    return PlanFrom(index, durable_end, sublog, from_index, max_bytes, as_stubs);
+  });
 }
 
 bool Journal::CanTruncateFrom(uint64_t sublog, uint64_t from_index) const {

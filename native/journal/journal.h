@@ -14,12 +14,13 @@
 //   journal.cc          opens, appends and closes
 //   journal_create.cc   formats a new directory
 //   journal_apply.cc    makes several changes atomically
-//   journal_read.cc     reads the batches that read_plan.h has chosen; read_queue.h does so on another thread
+//   journal_read.cc     reads the batches that read_plan.h has chosen; read_queue.h does so on other threads
+//   disk_order.h        chooses the batches of all sublogs in their order on the disk
 //   journal_release.cc  frees old segments
 //   journal_compact.cc  moves the last needed batches out of old segments
 //   journal_reserve.cc  holds disk space for compaction and snapshots
 //   scrubber.h          looks for damage in the background
-//   journal_view.h      reads a directory that another process is writing
+//   journal_view.h      reads, follows and copies a directory that another process is writing
 #ifndef SCRIPTORIUM_JOURNAL_H_
 #define SCRIPTORIUM_JOURNAL_H_
 
@@ -84,7 +85,7 @@ struct OpenOptions {
   // Makes Admit() and AppendAll() leave disk space for compaction once the journal has more than one sublog
   // (journal_reserve.cc).
   bool reserves_when_shared = false;
-  // If set, Admit(), AppendAll() and FinishAndAppend() leave the search for disk space to the background thread, and
+  // If set, Admit() and AppendAll() leave the search for disk space to the background thread, and
   // return OVERLOADED if that takes longer than this. Otherwise they search themselves, however long the disk takes.
   std::optional<std::chrono::milliseconds> max_space_wait;
 };
@@ -93,7 +94,7 @@ struct OpenOptions {
 // `value` may be set alone or together with one of them.
 struct Change {
   uint64_t sublog = 0;
-  // A batch to append. Apply() writes the checksums into this memory.
+  // One or more batches to append, back to back. Apply() writes the checksums into this memory.
   std::span<uint8_t> batch = {};
   // Removes the entries from this index on. The index may lie inside a batch.
   std::optional<uint64_t> truncate_from = {};
@@ -143,11 +144,12 @@ class Journal {
   // A batch goes to the sublog that its header names. With `stamp`, the header must say 0, and the batch goes to the
   // sublog `stamp`. Only the stored copy gets that number, and a read with ReadPlan::is_unstamped removes it again.
   Result<uint64_t> Append(std::span<const uint8_t> batch, std::optional<uint64_t> stamp = {});
-  // Appends one or more batches that lie back to back in `batches`, after filling in their checksums. Appends nothing
-  // if a batch is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
+  // Appends one or more batches that lie back to back in `batches`, after filling in their checksums. The batches share
+  // one block, so an error or a crash leaves all of them or none. Returns TOO_LARGE if no block can hold them.
   Result<uint64_t> FinishAndAppend(std::span<uint8_t> batches);
-  // Like FinishAndAppend(), but for batches that already have checksums, which it verifies. Appends nothing unless
-  // there is room for the batches plus `headroom_bytes`. Append() explains `stamp`.
+  // Appends batches that lie back to back and already have checksums, which it verifies. Appends nothing if a batch is
+  // invalid, or unless there is room for the batches plus `headroom_bytes`. After any other error, the batches before
+  // the failed one stay appended. Append() explains `stamp`.
   Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes,
                              std::optional<uint64_t> stamp = {});
   // Checks for space before an append. `batches` is the number of batches, and `bytes` is their total size. After OK,
@@ -170,12 +172,14 @@ class Journal {
   // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION if the copy differs from the
   // batch that was stored, or if that batch is not damaged. Append() explains `stamp`.
   Result<uint64_t> Repair(std::span<const uint8_t> batch, std::optional<uint64_t> stamp = {});
+  // Replaces the damaged batch that begins at `first_index` with a placeholder (MakePlaceholder() in format/batch.h).
+  // This gives its entries up for good, so it is only for a journal that has no other copy.
+  Result<uint64_t> MarkLost(uint64_t sublog, uint64_t first_index);
   std::vector<DamagedRange> Damage() const;
 
-  // A read has two steps. First, PlanRead() or PlanReadThrough() chooses the batches from the index (see PlanFrom() and
-  // PlanThrough() in read_plan.h). Then ReadRecent() or Read() fetches the bytes.
+  // A read has two steps. First, PlanRead() chooses the batches from the index (see PlanFrom() in read_plan.h). Then
+  // ReadRecent() or Read() fetches the bytes.
   Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs = false) const;
-  Result<ReadPlan> PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const;
   // Returns true if TruncateSuffix() accepts `from_index`. It refuses an index inside a batch.
   bool CanTruncateFrom(uint64_t sublog, uint64_t from_index) const;
   // Returns the location of the first bulk batch (BatchEntry::is_bulk) with an entry between `from_index` and
@@ -185,6 +189,7 @@ class Journal {
   bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
   // Reads the planned batches from disk. Returns CORRUPT if one is damaged. After an error, do not use `to`.
   Status Read(const ReadPlan& plan, uint8_t* to);
+  uint32_t read_alignment() const { return volume_.read_alignment; }
 
   // Lets the journal write zeros for future blocks while it is idle, until it has `segments` files that are in use or
   // free (write/zero_filler.h). With 1, it creates no file, and fills only those that are in use. With 0, it stops.
@@ -194,6 +199,8 @@ class Journal {
   // Returns the space of truncated batches to the file system in the background, even if that takes much copying. Call
   // this when the disk is nearly full. It concerns only the segments that have records at the time of the call.
   void Reclaim();
+  // While a hold is in force, no segment is deleted or reused, so that the files can be copied. Holds are counted.
+  void HoldSegments(bool is_held) { segments_->Hold(is_held); }
 
   // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.
   size_t ScrubStep() { return scrubber_.Step(); }
@@ -204,6 +211,16 @@ class Journal {
   void VisitSublog(uint64_t sublog, Visit visit) const {
     std::lock_guard lock(mutex_);
     visit(index_.Find(sublog));
+  }
+  // Like VisitSublog(), but calls `visit` with the whole index and the end of the durable blocks, and returns its
+  // result.
+  //
+  // Compaction can move a durable batch to the end of the journal at any time. Compared with an earlier durable end,
+  // that batch would look unwritten. So the durable end is read only after the index is locked.
+  template <typename Visit>
+  auto VisitIndex(Visit visit) const {
+    std::lock_guard lock(mutex_);
+    return visit(index_, commit_->durable_end());
   }
   // Returns the numbers of all sublogs that were ever written, except the deleted sublogs.
   std::vector<uint64_t> Sublogs() const;
@@ -244,6 +261,8 @@ class Journal {
   bool NothingToSeal() const { return report_.sealed || report_.blocks == 0; }
   Status AdmitBatches(size_t batches, size_t bytes);
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
+  Result<uint64_t> WriteTogether(std::span<const Change> changes, std::span<const BatchHeader> batches,
+                                 std::span<const uint8_t> bytes);
   Result<uint64_t> AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch);
   template <typename Check, typename Update>
   Result<uint64_t> Take(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, Check check, Update apply);
@@ -333,6 +352,13 @@ inline constexpr char kLockName[] = "LOCK";
 // file LOCK, which locking creates. Unless `allow_buffered` is true, returns NO_DIRECT_IO if direct I/O fails or the
 // file system is volatile, like tmpfs.
 Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered);
+// The steps that make a new journal, for Format() and for a copy (journal_create.cc). The caller writes the segments
+// between BeginJournal() and CompleteJournal(). `sequence` is the number of a block that it has made durable, or 0.
+// RemoveLeftovers() deletes the segments of a journal that was begun and not completed.
+Result<std::unique_ptr<DirectoryLock>> LockEmptyDirectory(FileSystem& files, const std::string& directory);
+Status BeginJournal(FileSystem& files, const std::string& directory, const Identity& identity);
+Status CompleteJournal(FileSystem& files, const std::string& directory, const Identity& identity, uint64_t sequence);
+Status RemoveLeftovers(FileSystem& files, const std::string& directory);
 // Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the superblock.
 Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory);
 

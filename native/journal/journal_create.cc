@@ -24,8 +24,8 @@ std::string Parent(const std::string& directory) {
 // True for names that a directory may contain before it is formatted. `tls` holds the certificate that an operator has
 // installed for the future server. `bootstrap` holds what a blank scribe must remember until it is formatted.
 bool IsAllowedBeforeFormat(const std::string& name) {
-  return name == kLockName || name == kFormattingName || name == "lost+found" || name == "tls" ||
-         name == "bootstrap";
+  return name == kLockName || name == kFormattingName || name == kPrepareName || name == "lost+found" ||
+         name == "tls" || name == "bootstrap";
 }
 
 // Lists the files that an interrupted creation of this journal left behind. Returns an error if there are other files.
@@ -36,7 +36,7 @@ Result<std::vector<std::string>> Leftovers(FileSystem& files, const std::string&
   std::vector<std::string> leftovers;
   for (const std::string& name : names.value()) {
     if (IsAllowedBeforeFormat(name)) continue;
-    const bool ours = name == kPrepareName || name == kSuperblockName || ParseSegmentName(name).has_value();
+    const bool ours = name == kSuperblockName || ParseSegmentName(name).has_value();
     if (!half_made || !ours) return Status(Code::kNotEmpty, directory + ": not empty, it contains " + name);
     leftovers.push_back(name);
   }
@@ -84,27 +84,48 @@ Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Ident
 
 }  // namespace
 
-Status Journal::Format(FileSystem& files, const FormatOptions& options) {
-  const std::string& directory = options.directory;
-  const auto path = [&](const char* name) { return JoinPath(directory, name); };
-  Identity identity = options.identity;
-  identity.created_millis = files.NowMillis();
-  identity.is_extended = options.first_segment_bytes != 0;
+Result<std::unique_ptr<DirectoryLock>> LockEmptyDirectory(FileSystem& files, const std::string& directory) {
   if (Status status = files.MakeDirectory(directory); !status.ok()) return status;
   // Check for unrelated files twice: before creating the lock file, so that a wrong directory stays unchanged, and
   // again while holding the lock.
   if (auto leftovers = Leftovers(files, directory); !leftovers.ok()) return leftovers.status();
-  Result<std::unique_ptr<DirectoryLock>> lock = files.Lock(path(kLockName));
-  if (!lock.ok()) return lock.status();
+  Result<std::unique_ptr<DirectoryLock>> lock = files.Lock(JoinPath(directory, kLockName));
+  if (!lock.ok()) return lock;
+  if (Status status = RemoveLeftovers(files, directory); !status.ok()) return status;
+  return lock;
+}
+
+Status RemoveLeftovers(FileSystem& files, const std::string& directory) {
   Result<std::vector<std::string>> leftovers = Leftovers(files, directory);
   if (!leftovers.ok()) return leftovers.status();
   for (const std::string& name : leftovers.value()) {
     if (Status status = files.Remove(JoinPath(directory, name)); !status.ok()) return status;
   }
+  return Status();
+}
+
+Status BeginJournal(FileSystem& files, const std::string& directory, const Identity& identity) {
+  const Status status = WriteIdentity(files, JoinPath(directory, kFormattingName), identity);
+  return status.ok() ? files.SyncDirectory(directory) : status;
+}
+
+Status CompleteJournal(FileSystem& files, const std::string& directory, const Identity& identity, uint64_t sequence) {
+  Status status = WriteSuperblock(files, directory, identity, sequence);
+  if (status.ok()) status = files.Rename(JoinPath(directory, kFormattingName), JoinPath(directory, kIdentityName));
+  if (status.ok()) status = files.SyncDirectory(directory);
+  return status.ok() ? files.SyncDirectory(Parent(directory)) : status;
+}
+
+Status Journal::Format(FileSystem& files, const FormatOptions& options) {
+  const std::string& directory = options.directory;
+  Identity identity = options.identity;
+  identity.created_millis = files.NowMillis();
+  identity.is_extended = options.first_segment_bytes != 0;
+  Result<std::unique_ptr<DirectoryLock>> lock = LockEmptyDirectory(files, directory);
+  if (!lock.ok()) return lock.status();
   Result<Volume> volume = ChooseVolume(files, directory, options.allow_buffered);
   if (!volume.ok()) return volume.status();
-  if (Status status = WriteIdentity(files, path(kFormattingName), identity); !status.ok()) return status;
-  if (Status status = files.SyncDirectory(directory); !status.ok()) return status;
+  if (Status status = BeginJournal(files, directory, identity); !status.ok()) return status;
 
   SegmentHeader first;
   first.cluster_id = identity.cluster_id;
@@ -123,11 +144,7 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
     return status;
   }
   if (Status status = WriteGenesis(files, options, identity, volume.value(), first); !status.ok()) return status;
-
-  if (Status status = WriteSuperblock(files, directory, identity, 0); !status.ok()) return status;
-  if (Status status = files.Rename(path(kFormattingName), path(kIdentityName)); !status.ok()) return status;
-  if (Status status = files.SyncDirectory(directory); !status.ok()) return status;
-  return files.SyncDirectory(Parent(directory));
+  return CompleteJournal(files, directory, identity, 0);
 }
 
 }  // namespace scriptorium

@@ -29,22 +29,23 @@ bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
 }
 
 Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
-  ReadPlan current = plan;
-  for (;;) {
-    const Status status = ReadLocations(current, to);
+  ReadPlan moved;
+  for (const ReadPlan* current = &plan;; current = &moved) {
+    const Status status = ReadLocations(*current, to);
     // Journal compaction may have moved the batches during the read and released their segment, whose file may then be
     // reused for new data. In that case, find the batches' new places and read again.
-    const bool stale = std::any_of(current.pieces.begin(), current.pieces.end(),
+    const bool stale = std::any_of(current->pieces.begin(), current->pieces.end(),
                                    [&](const ReadPlan::Piece& piece) { return segments_->Released(piece.segment); });
     if (!stale) return status;
-    if (Status moved = PlanAgain(&current); !moved.ok()) return moved;
+    moved = *current;
+    if (Status planned = PlanAgain(&moved); !planned.ok()) return planned;
   }
 }
 
 // Updates `plan` with the current places of its batches. Returns RANGE_GONE if a planned batch has been truncated.
 Status Journal::PlanAgain(ReadPlan* plan) const {
   std::lock_guard lock(mutex_);
-  const Position durable_end = commit_->durable_end();  // PlanRead() explains why the lock comes first.
+  const Position durable_end = commit_->durable_end();  // VisitIndex() explains why the lock comes first.
   for (ReadPlan::Piece& piece : plan->pieces) {
     const Sublog& log = index_.Find(piece.sublog);
     // Look the batch up by its first entry that is still in the log. Log compaction may have dropped earlier ones.
@@ -65,7 +66,7 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
 
 // Reads the planned batches from disk, several per request. A batch that fails its check is read again separately.
 Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
-  const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
+  const uint32_t alignment = read_alignment();
   // The page faults of a new buffer cost more than the read itself, so each thread reuses one buffer for small reads.
   thread_local AlignedBuffer small;
   AlignedBuffer large;
@@ -97,7 +98,7 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
 // Reads one whole batch into `to` without checking it. If the disk reports a read error, the call still succeeds: the
 // error is returned in PieceRead::outcome, and the bytes that could not be read are zero in `to`.
 Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint8_t* to) {
-  const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
+  const uint32_t alignment = read_alignment();
   const uint64_t begin = RoundDown(piece.offset, alignment);
   const size_t bytes = RoundUp(piece.offset + piece.bytes - begin, alignment);
   AlignedBuffer buffer(bytes, kMaxAlignment);

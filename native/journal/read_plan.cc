@@ -1,19 +1,35 @@
 // Implements the planning of reads (read_plan.h). Nothing here touches the disk.
 #include "journal/read_plan.h"
 
+#include <algorithm>
+
 #include "base/assert.h"
 
 namespace scriptorium {
 namespace {
 
-// If at most this many bytes lie between two batches, reading both and the gap is faster than making two requests.
-constexpr uint32_t kJoinGapBytes = 64 << 10;
 constexpr uint32_t kMaxSpanBytes = 4 << 20;
+// A disk moves this many bytes in about the time that a further request would take.
+constexpr uint32_t kMaxGapBytes = 64 << 10;
+// Blocks are padded to a multiple of this size on nearly all disks.
+constexpr uint32_t kUsualBlockBytes = 4096;
+
+// Returns whether one request should cover `next` and the `gap` bytes in front of it.
+//
+// A gap holds padding, or the batches of other sublogs. A reader of many sublogs reads those batches again for each
+// sublog, so a gap may be only as large as the batch for which it is read. The exception is a batch at the start of
+// its block. Few batches are there, and the gap of a sublog that is alone in its journal is then mere padding: the rest
+// of the previous block, and perhaps a seal.
+bool IsWorthJoining(const ReadPlan::Piece& next, uint32_t gap, uint32_t alignment) {
+  const bool starts_block = next.offset % kUsualBlockBytes < kSectorBytes;
+  return gap <=
+         std::max({alignment, std::min(next.read_bytes(), kMaxGapBytes), starts_block ? 2 * kUsualBlockBytes : 0});
+}
 
 }  // namespace
 
 Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t from_index,
-                          size_t max_bytes, bool as_stubs) {
+                          size_t max_bytes, bool as_stubs, uint64_t to_index) {
   const Sublog& log = index.Find(sublog);
   if (from_index <= log.log_start().index) {
     return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
@@ -27,6 +43,7 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
   if (from_index <= log.tail().index) {
     for (size_t at = log.Find(from_index); at < log.batches().size(); ++at) {
       const BatchEntry& entry = log.batches()[at];
+      if (entry.first_index > to_index) break;
       if (log.Unreadable(at)) {
         if (!plan.pieces.empty()) break;
         return Status(Code::kCorrupt, "index " + std::to_string(entry.first_index) + " to " +
@@ -52,13 +69,13 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
 }
 
 Result<ReadPlan> PlanThrough(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t last_index,
-                             size_t max_bytes) {
+                             size_t max_bytes, uint64_t first_index) {
   Result<ReadPlan> last = PlanFrom(index, durable_end, sublog, last_index, 0, false);
   if (!last.ok()) return last;
   const Sublog& log = index.Find(sublog);
   size_t bytes = last.value().bytes;
   size_t at = log.Find(last_index);
-  for (; at > 0 && !log.Unreadable(at - 1); --at) {
+  for (; at > 0 && log.batches()[at].first_index > first_index && !log.Unreadable(at - 1); --at) {
     const BatchEntry& before = log.batches()[at - 1];
     if (bytes + before.bytes > max_bytes || Position{before.segment, before.offset} >= durable_end) break;
     bytes += before.bytes;
@@ -78,11 +95,22 @@ ReadSpan SpanFrom(const ReadPlan& plan, size_t at, uint32_t alignment) {
   size_t last = at + 1;
   for (; last < plan.pieces.size(); ++last) {
     const ReadPlan::Piece& next = plan.pieces[last];
-    const bool near = next.segment == first.segment && next.offset >= end && next.offset - end <= kJoinGapBytes;
+    const bool near =
+        next.segment == first.segment && next.offset >= end && IsWorthJoining(next, next.offset - end, alignment);
     if (!near || next.offset + next.read_bytes() - begin > kMaxSpanBytes) break;
     end = next.offset + next.read_bytes();
   }
   return {last, begin, RoundUp(end - begin, alignment)};
+}
+
+size_t DiskBytesOf(const ReadPlan& plan, uint32_t alignment) {
+  size_t bytes = 0;
+  for (size_t at = 0; at < plan.pieces.size();) {
+    const ReadSpan span = SpanFrom(plan, at, alignment);
+    bytes += span.bytes;
+    at = span.end;
+  }
+  return bytes;
 }
 
 Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {

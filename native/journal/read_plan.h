@@ -33,15 +33,16 @@ struct ReadPlan {
   std::vector<Piece> pieces;
 };
 
-// Plans a forward read of whole batches, starting with the batch that contains `from_index`. Takes only batches that
-// are stored before `durable_end`. The read is limited to `max_bytes`, but its first batch is taken whatever its size.
-// With `as_stubs`, only the stub of each bulk batch is read.
+// Plans a forward read of whole batches, starting with the batch that contains `from_index`, and ending at the latest
+// with the batch that contains `to_index`. Takes only batches that are stored before `durable_end`. The read is limited
+// to `max_bytes`, but its first batch is taken whatever its size. With `as_stubs`, only the stub of each bulk batch is
+// read.
 Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t from_index,
-                          size_t max_bytes, bool as_stubs);
+                          size_t max_bytes, bool as_stubs, uint64_t to_index = UINT64_MAX);
 // Like PlanFrom(), but plans backwards: the read ends with the batch that contains `last_index`, and includes as many
-// of the preceding batches as `max_bytes` allows.
+// of the preceding batches as `max_bytes` allows, down to the batch that contains `first_index`.
 Result<ReadPlan> PlanThrough(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t last_index,
-                             size_t max_bytes);
+                             size_t max_bytes, uint64_t first_index = 0);
 
 // One disk request, which covers several pieces that are near each other in one segment.
 struct ReadSpan {
@@ -49,9 +50,11 @@ struct ReadSpan {
   uint32_t offset;  // Aligned offset of the request in the segment.
   size_t bytes;     // Aligned length of the request.
 };
-// Returns the request that reads piece number `at`. The request also covers the following pieces, as long as each lies
-// shortly after the previous one (kJoinGapBytes) and the request does not grow too large (kMaxSpanBytes).
+// Returns the request that reads piece number `at`. The request also covers the following pieces, as long as the gaps
+// between them are worth reading and the request does not grow too large.
 ReadSpan SpanFrom(const ReadPlan& plan, size_t at, uint32_t alignment);
+// Returns how many bytes the disk must move for `plan`, including the gaps that its requests cover.
+size_t DiskBytesOf(const ReadPlan& plan, uint32_t alignment);
 
 // Returns CORRUPT unless `bytes` are the batch that `piece` names.
 Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path);

@@ -14,7 +14,18 @@ Result<std::vector<uint64_t>> ListSegmentNumbers(FileSystem& files, const std::s
   return SegmentNumbers(names.value());
 }
 
-// Syncs the blocks that the writer may not have synced yet. They are all in the last segment.
+// Returns RANGE_GONE if the reuse of a segment may have falsified a recovery that has succeeded. The blocks of a reused
+// segment can look damaged. And if the last segment was reused, the recovered log may end too early.
+Status CheckUndisturbed(FileSystem& files, const std::string& directory, const Identity& identity,
+                        const RecoveryOptions& options, const Recovered& recovered) {
+  // The writer frees old segments first, so the check of one segment covers all later ones.
+  const uint64_t oldest = recovered.first_damaged_segment.value_or(recovered.report.end.segment);
+  return CheckSegmentKept(files, directory, identity, options, recovered.HeaderOf(oldest));
+}
+
+}  // namespace
+
+// The blocks that may not be durable are all in the last segment.
 Status SyncLastSegment(FileSystem& files, const std::string& directory, const RecoveryOptions& options,
                        const Recovered& recovered) {
   const std::string path = JoinPath(directory, SegmentName(recovered.report.end.segment));
@@ -22,17 +33,6 @@ Status SyncLastSegment(FileSystem& files, const std::string& directory, const Re
   const Status synced = last.ok() ? last.value()->DataSync() : last.status();
   return synced.code() == Code::kReadOnly ? Status() : synced;
 }
-
-// Returns RANGE_GONE if the reuse of a segment may have falsified a recovery that has succeeded. The blocks of a reused
-// segment can look damaged. And if the last segment was reused, the recovered log may end too early.
-Status CheckUndisturbed(FileSystem& files, const std::string& directory, const Identity& identity,
-                        const RecoveryOptions& options, const Recovered& recovered) {
-  // The writer frees old segments first, so the check of one segment covers all later ones.
-  const uint64_t oldest = recovered.first_damaged_segment.value_or(recovered.report.end.segment);
-  return CheckSegmentKept(files, directory, identity, options, recovered, oldest);
-}
-
-}  // namespace
 
 Result<Recovered> RecoverLive(FileSystem& files, const std::string& directory, const Identity& identity,
                               RecoveryOptions options, RecoveryReport* partial) {
@@ -64,12 +64,12 @@ Result<Recovered> RecoverLive(FileSystem& files, const std::string& directory, c
 }
 
 Status CheckSegmentKept(FileSystem& files, const std::string& directory, const Identity& identity,
-                        const RecoveryOptions& options, const Recovered& recovered, uint64_t number) {
+                        const RecoveryOptions& options, const SegmentHeader& then) {
+  const uint64_t number = then.number;
   const std::string path = JoinPath(directory, SegmentName(number));
-  const Status gone(Code::kRangeGone, path + ": the writer has dropped or moved these entries; open the log again");
+  const Status gone(Code::kRangeGone, path + ": the writer has dropped or moved these entries");
   Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kRead, options.direct);
   const Result<ReadSegmentHeader> now = file.ok() ? LoadSegmentHeader(*file.value(), number, identity) : file.status();
-  const SegmentHeader& then = recovered.segments[number - recovered.segments.front().number];
   if (now.ok()) return now.value().header.nonce == then.nonce ? Status() : gone;
   const Result<std::vector<uint64_t>> numbers = ListSegmentNumbers(files, directory);
   if (!numbers.ok()) return numbers.status();

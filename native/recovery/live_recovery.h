@@ -23,9 +23,13 @@ namespace scriptorium {
 Result<Recovered> RecoverLive(FileSystem& files, const std::string& directory, const Identity& identity,
                               RecoveryOptions options, RecoveryReport* partial = nullptr);
 
-// Returns RANGE_GONE if the writer has deleted or reused the segment `number` since `recovered` was read.
+// Syncs the blocks that the writer may not have synced yet, so that a power cut cannot take away what was read.
+Status SyncLastSegment(FileSystem& files, const std::string& directory, const RecoveryOptions& options,
+                       const Recovered& recovered);
+
+// Returns RANGE_GONE if the writer has deleted or reused a segment since its header `then` was read.
 Status CheckSegmentKept(FileSystem& files, const std::string& directory, const Identity& identity,
-                        const RecoveryOptions& options, const Recovered& recovered, uint64_t number);
+                        const RecoveryOptions& options, const SegmentHeader& then);
 
 }  // namespace scriptorium
 

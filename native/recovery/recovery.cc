@@ -20,25 +20,22 @@ namespace {
 // Read size for a segment's footer, which lists the segment's records. This size is enough to get the whole footer in
 // one read if the segment has few records, as it does when its batches are large.
 constexpr size_t kFooterWindowBytes = 64 << 10;
+// Read size for the few blocks that a writer has added since a reader last looked.
+constexpr size_t kContinuingWindowBytes = 32 << 10;
 
 class Recovery {
  public:
-  Recovery(FileSystem& files, const std::string& directory, const Identity& identity, const RecoveryOptions& options)
+  Recovery(FileSystem& files, const std::string& directory, const Identity& identity, const RecoveryOptions& options,
+           Recovered& result)
       : files_(files),
         directory_(directory),
         identity_(identity),
         options_(options),
-        set_(files, directory, identity, options.direct) {}
+        set_(files, directory, identity, options.direct),
+        result_(result) {}
 
   Status Run() {
-    // The superblock names a block that is known to be durable. Read it before the segments, because another process
-    // may be writing. If it were read last, it could name a block written after the scan, which would then seem lost.
-    Result<std::optional<Superblock>> superblock = ReadSuperblock(files_, directory_);
-    if (!superblock.ok()) return superblock.status();
-    if (superblock.value() && superblock.value()->identity.storage_uuid == identity_.storage_uuid) {
-      result_.superblock_sequence = superblock.value()->sequence;
-    }
-    if (Status status = set_.List(); !status.ok()) return status;
+    if (Status status = ListFiles(); !status.ok()) return status;
     if (Status status = FindStart(); !status.ok()) return status;
     if (Status status = Walk(); !status.ok()) return status;
     if (!options_.end_at) {
@@ -55,18 +52,22 @@ class Recovery {
     return options_.make_durable ? MakeDurable() : Status();
   }
 
-  Recovered& result() { return result_; }
+  Status Continue();
 
  private:
+  Status ListFiles();
+  Result<OpenedSegment> OpenAgain(uint64_t number);
+  Result<bool> HasHeaderAt(size_t at, uint32_t offset);
+  bool IsKnownDurable(SegmentScanner& scanner, const Found& invalid);
   Status FindStart();
   Status Walk();
   Result<bool> WalkByFooter(size_t at);
-  Status WalkBlocks(size_t at);
+  Status WalkBlocks(size_t at, uint32_t from);
   Result<bool> Continues(size_t at, SegmentScanner& scanner, uint32_t offset, Found* found);
-  Status ApplyBlock(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk);
+  Status ApplyBlock(size_t at, SegmentScanner& scanner, const Found& found);
   Result<std::optional<VerifiedBlock>> VerifyDamaged(size_t at, SegmentScanner& scanner, uint32_t offset);
   void MarkDamaged(size_t at, const VerifiedBlock& verified);
-  Status EndSegment(size_t at, const SegmentWalk& walk);
+  Status EndSegment(size_t at);
   void MoveTo(size_t at, uint32_t offset);
   Status CheckComplete();
   Status CheckTail();
@@ -89,13 +90,94 @@ class Recovery {
   const Identity& identity_;
   const RecoveryOptions& options_;
   SegmentSet set_;
-  Recovered result_;
+  Recovered& result_;
   std::vector<OpenedSegment> segments_;  // Opened segments. A file is closed when all its blocks were read.
   uint64_t start_ = 0;                   // Number of the first segment that is read.
   size_t current_ = 0;                   // Position in segments_ of the segment with the last valid block.
   uint32_t offset_ = 0;                  // Offset in the segment where the last valid block ends.
   bool open_ = false;                    // True if the segment with the last valid block can take more blocks.
+  bool is_continuing_ = false;           // True in Continue().
 };
+
+Status Recovery::ListFiles() {
+  // The superblock names a block that is known to be durable. Read it before the segments, because another process
+  // may be writing. If it were read last, it could name a block written after the scan, which would then seem lost.
+  Result<std::optional<Superblock>> superblock = ReadSuperblock(files_, directory_);
+  if (!superblock.ok()) return superblock.status();
+  if (superblock.value() && superblock.value()->identity.storage_uuid == identity_.storage_uuid) {
+    result_.superblock_sequence = superblock.value()->sequence;
+  }
+  return set_.List();
+}
+
+// Implements RecoverMore(). The next block can be behind the last valid block, or at the start of any later segment,
+// because a writer that has crashed continues in a new segment.
+Status Recovery::Continue() {
+  is_continuing_ = true;
+  const std::optional<uint64_t> known_sequence = result_.superblock_sequence;
+  if (Status status = ListFiles(); !status.ok()) return status;
+  const Position end = result_.report.end;
+  // The superblock goes back only if the journal was cut, or replaced by an older copy.
+  if (end.segment < set_.numbers().front() || end.segment > set_.numbers().back() ||
+      result_.superblock_sequence < known_sequence) {
+    return Status(Code::kRangeGone, set_.PathOf(end.segment) + ": this segment is gone");
+  }
+  offset_ = end.offset;
+  for (uint64_t number = end.segment; number <= set_.numbers().back(); ++number) {
+    Result<OpenedSegment> opened = OpenAgain(number);
+    if (!opened.ok()) return opened.status();
+    if (opened.value().file == nullptr) break;
+    const size_t at = segments_.size();
+    segments_.push_back(std::move(opened.value()));
+    if (at == 0 && result_.report.finished) continue;
+    const uint32_t from = at == 0 ? end.offset : segments_[at].header.blocks_begin();
+    Result<bool> has_block = HasHeaderAt(at, from);
+    if (!has_block.ok()) return has_block.status();
+    if (!has_block.value() && result_.superblock_sequence < NextSequence()) continue;
+    Result<bool> used_footer = at == 0 ? false : WalkByFooter(at);
+    if (!used_footer.ok()) return used_footer.status();
+    if (used_footer.value()) continue;
+    if (Status status = WalkBlocks(at, from); !status.ok()) return status;
+  }
+  return CheckAgainstSuperblock();
+}
+
+// Opens a segment for Continue(). Reading a header takes long compared with the rest, so it is read only once.
+Result<OpenedSegment> Recovery::OpenAgain(uint64_t number) {
+  const uint64_t known = number - result_.segments.front().number;
+  if (known == result_.segments.size()) {
+    Result<OpenedSegment> opened = set_.Open(number);
+    if (opened.ok() && opened.value().file != nullptr) result_.segments.push_back(opened.value().header);
+    return opened;
+  }
+  Result<std::unique_ptr<File>> file = files_.Open(set_.PathOf(number), OpenMode::kRead, options_.direct);
+  if (!file.ok()) return file.status();
+  const SegmentHeader& header = result_.segments[known];
+  if (HasNonceOf(*file.value(), header, options_.read_alignment)) return OpenedSegment{header, std::move(file.value())};
+  Result<OpenedSegment> opened = set_.Open(number);
+  if (!opened.ok() || (opened.value().file != nullptr && opened.value().header.nonce == header.nonce)) return opened;
+  return Status(Code::kRangeGone, set_.PathOf(number) + ": this segment was replaced");
+}
+
+// Returns whether a block of the segment has begun to be written at `offset`, by reading as little as the disk allows.
+Result<bool> Recovery::HasHeaderAt(size_t at, uint32_t offset) {
+  if (offset >= segments_[at].header.blocks_end()) return false;
+  AlignedBuffer sector(options_.read_alignment, options_.read_alignment);
+  if (Status status = ReadFully(*segments_[at].file, sector.data(), sector.size(), offset); !status.ok()) return status;
+  BlockHeader header;
+  return ParseBlockHeader(sector.data(), &header) && header.nonce == segments_[at].header.nonce;
+}
+
+// Returns whether the superblock, or one of the blocks that follow `invalid`, says that the next block was durable.
+bool Recovery::IsKnownDurable(SegmentScanner& scanner, const Found& invalid) {
+  if (result_.superblock_sequence >= NextSequence()) return true;
+  if (invalid.kind != Found::Kind::kDamagedContent) return false;
+  for (BlockHeader later = invalid.header; later.durable_through < NextSequence();) {
+    const Result<bool> is_header = scanner.HeaderAt(later.offset + later.block_bytes, &later);
+    if (!is_header.ok() || !is_header.value()) return false;
+  }
+  return true;
+}
 
 // Finds the first segment to read. This is segment 1 if it still exists. Otherwise the start of the journal was
 // deleted, and the state of the sublogs must come from the base records at the start of a segment. Recovery then starts
@@ -148,7 +230,7 @@ Status Recovery::Walk() {
       if (!used_footer.ok()) return used_footer.status();
       if (used_footer.value()) continue;
     }
-    if (Status status = WalkBlocks(at); !status.ok()) return status;
+    if (Status status = WalkBlocks(at, segments_[at].header.blocks_begin()); !status.ok()) return status;
   }
   return Status();
 }
@@ -199,38 +281,45 @@ Result<bool> Recovery::WalkByFooter(size_t at) {
   result_.next_ordinal = trailer.next_ordinal;
   result_.previous_crc = trailer.last_crc;
   result_.based.push_back(number);
+  result_.walk.reset();
   open_ = false;
   MoveTo(at, trailer.footer_end);
   report.finished = true;
   return true;
 }
 
-// Applies the blocks of a segment in order. Stops at the first invalid block that VerifyDamaged() cannot verify.
-// CheckTail() later decides whether the remaining data is a torn write or corruption.
-Status Recovery::WalkBlocks(size_t at) {
-  SegmentScanner scanner = Scanner(at);
-  SegmentWalk walk(segments_[at].header, NextSequence(), result_.next_ordinal, result_.previous_crc);
-  bool any = false;
-  const auto number = static_cast<uint32_t>(segments_[at].header.number);
-  for (uint32_t offset = segments_[at].header.blocks_begin(); options_.end_at != Position{number, offset};) {
+// Applies the blocks of a segment in order, from the offset `from` on. Stops at the first invalid block that
+// VerifyDamaged() cannot verify. CheckTail() later decides whether the remaining data is a torn write or corruption.
+Status Recovery::WalkBlocks(size_t at, uint32_t from) {
+  SegmentScanner scanner = Scanner(at, is_continuing_ ? kContinuingWindowBytes : SegmentScanner::kWindowBytes);
+  const SegmentHeader& header = segments_[at].header;
+  uint32_t offset = from;
+  while (options_.end_at != Position{static_cast<uint32_t>(header.number), offset}) {
     Found found;
     Result<bool> continues = Continues(at, scanner, offset, &found);
     if (!continues.ok()) return continues.status();
     std::optional<VerifiedBlock> verified;
     if (!continues.value()) {
+      const bool is_damaged_inside = found.kind == Found::Kind::kDamagedContent;
+      if (is_continuing_ && !IsKnownDurable(scanner, found)) break;
       Result<std::optional<VerifiedBlock>> damaged = VerifyDamaged(at, scanner, offset);
       if (!damaged.ok()) return damaged.status();
+      if (is_continuing_ && !damaged.value() && is_damaged_inside && !HasArrived(at, offset)) {
+        return Status::At(Code::kCorrupt, scanner.file().path(), offset, "a durable block is now invalid");
+      }
       if (!damaged.value() || HasArrived(at, offset)) break;
       verified = std::move(damaged.value());
       found = {Found::Kind::kBlock, verified->header, verified->bytes};
     }
-    if (Status status = ApplyBlock(at, scanner, found, &walk); !status.ok()) return status;
+    if (offset == header.blocks_begin()) {
+      result_.walk.emplace(header, NextSequence(), result_.next_ordinal, result_.previous_crc);
+    }
+    if (Status status = ApplyBlock(at, scanner, found); !status.ok()) return status;
     if (verified) MarkDamaged(at, *verified);
     offset += found.header.block_bytes;
     MoveTo(at, offset);
-    any = true;
   }
-  return any ? EndSegment(at, walk) : Status();
+  return offset > from ? EndSegment(at) : Status();
 }
 
 // Reads the block at `offset` into `found`, and returns true if it is valid and is the next block of the journal. An
@@ -254,7 +343,7 @@ Result<bool> Recovery::Continues(size_t at, SegmentScanner& scanner, uint32_t of
 }
 
 // Applies the records of one accepted block to the index, and counts the block in the report.
-Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk) {
+Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& found) {
   const Position block{static_cast<uint32_t>(segments_[at].header.number), found.header.offset};
   RecoveryReport& report = result_.report;
   bool sealed = true;
@@ -267,7 +356,7 @@ Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& fou
     // because they only repeat earlier information.
     sealed = sealed && (record.type == RecordType::kSeal || record.type == RecordType::kBase ||
                         record.type == RecordType::kFooter);
-    return walk->Take(record, block, &result_.index);
+    return result_.walk->Take(record, block, &result_.index);
   });
   if (!status.ok()) {
     const Code code = status.code() == Code::kUnsupportedFormat ? Code::kUnsupportedFormat : Code::kCorrupt;
@@ -275,7 +364,7 @@ Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& fou
         code, scanner.file().path(), found.header.offset,
         "block " + std::to_string(found.header.sequence) + " has valid checksums, but " + status.message());
   }
-  walk->EndBlock(found.header);
+  result_.walk->EndBlock(found.header);
   ++report.blocks;
   report.bytes += found.header.block_bytes;
   report.last_sequence = found.header.sequence;
@@ -312,12 +401,12 @@ void Recovery::MarkDamaged(size_t at, const VerifiedBlock& verified) {
   }
 }
 
-// Copies what `walk` found in a segment to the result. If the segment is full but has no valid trailer, notes the
+// Copies what the walk has found in a segment to the result. If the segment is full but has no valid trailer, notes the
 // trailer that the journal must write.
-Status Recovery::EndSegment(size_t at, const SegmentWalk& walk) {
+Status Recovery::EndSegment(size_t at) {
+  const SegmentWalk& walk = *result_.walk;
   open_ = walk.open();
   result_.released = std::max(result_.released, walk.released());
-  result_.progress = walk.progress();
   if (walk.based()) result_.based.push_back(segments_[at].header.number);
   const std::optional<Trailer> finished = walk.Finished();
   result_.report.finished = finished.has_value();
@@ -511,11 +600,22 @@ Status Recovery::MakeDurable() {
 
 Result<Recovered> Recover(FileSystem& files, const std::string& directory, const Identity& identity,
                           const RecoveryOptions& options, RecoveryReport* partial) {
-  Recovery recovery(files, directory, identity, options);
-  Status status = recovery.Run();
-  if (partial != nullptr) *partial = recovery.result().report;
+  Recovered recovered;
+  Status status = Recovery(files, directory, identity, options, recovered).Run();
+  if (partial != nullptr) *partial = recovered.report;
   if (!status.ok()) return status;
-  return std::move(recovery.result());
+  return recovered;
+}
+
+Status RecoverMore(FileSystem& files, const std::string& directory, const Identity& identity,
+                   const RecoveryOptions& options, Recovered* recovered) {
+  const Status status = Recovery(files, directory, identity, options, *recovered).Continue();
+  // A reader may go on for years, so it must not collect what only a writer needs, or remember released segments.
+  recovered->based.clear();
+  recovered->missing_trailers.clear();
+  const uint64_t needed = std::min<uint64_t>(recovered->released, recovered->report.end.segment);
+  std::erase_if(recovered->segments, [&](const SegmentHeader& header) { return header.number < needed; });
+  return status;
 }
 
 }  // namespace scriptorium

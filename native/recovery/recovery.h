@@ -48,6 +48,7 @@
 #include "format/trailer.h"
 #include "index/log_index.h"
 #include "io/file.h"
+#include "recovery/segment_walk.h"
 
 namespace scriptorium {
 
@@ -77,10 +78,11 @@ struct BlockSummary {
 };
 
 struct RecoveryOptions {
-  bool direct = true;         // Read with O_DIRECT.
-  uint32_t alignment = 4096;  // The alignment in bytes that the disk needs for direct I/O.
-  bool make_durable = true;   // Sync the files at the end.
-  bool use_footers = true;    // Read only the footer of a full segment. If false, every block is read and checked.
+  bool direct = true;              // Read with O_DIRECT.
+  uint32_t alignment = 4096;       // The alignment in bytes that the disk needs for direct I/O.
+  uint32_t read_alignment = 4096;  // The same for small reads (see Volume::read_alignment).
+  bool make_durable = true;        // Sync the files at the end.
+  bool use_footers = true;         // Read only the footer of a full segment. If false, every block is read and checked.
   // RecoverLive() sets this, because another process may be writing. A block may then look invalid only because its
   // write is under way. So before recovery reports damage, it checks whether the block has been completed meanwhile.
   bool beside_writer = false;
@@ -97,8 +99,9 @@ struct Recovered {
   std::vector<SegmentHeader> segments;  // All segments that are in use, in order and without gaps.
   // Position of the next block to write. Its segment may not exist yet, and the offset is then 0.
   Position resume;
-  SegmentProgress progress;     // Data for the footer and trailer of an unfinished segment in which writing resumes.
-  std::vector<uint64_t> based;  // Numbers of the segments that begin with a base (see above).
+  // What has been read of the segment with the last valid block. Empty if only its footer was read.
+  std::optional<SegmentWalk> walk;
+  std::vector<uint64_t> based;                  // Numbers of the segments that begin with a base (see above).
   std::optional<uint64_t> superblock_sequence;  // Number of the block that the superblock names as durable, if any.
   uint64_t released = 0;                        // The journal has recorded that it needs no segment below this number.
   std::vector<Trailer> missing_trailers;        // Trailers missing from full segments. The journal writes them later.
@@ -107,11 +110,22 @@ struct Recovered {
   std::optional<uint64_t> first_damaged_segment;  // The oldest segment with a block that counts in `damaged_blocks`.
   uint32_t previous_crc = 0;  // Header checksum of the last valid block, which the next block must repeat.
   uint64_t next_ordinal = 1;  // Write sequence number of the next record.
+
+  const SegmentHeader& HeaderOf(uint64_t segment) const { return segments[segment - segments.front().number]; }
 };
 
 // Recovers a directory. `partial` is optional and receives the report even if recovery refuses the directory.
 Result<Recovered> Recover(FileSystem& files, const std::string& directory, const Identity& identity,
                           const RecoveryOptions& options, RecoveryReport* partial = nullptr);
+
+// Brings `recovered` up to date with the blocks that another process has written since, and reads little else. Unlike
+// Recover(), this does not search the rest of the segment for later blocks. So it takes an invalid block for one that
+// is still being written, unless the block behind it or the superblock says that it was durable.
+//
+// Returns RANGE_GONE if the segment with the last valid block is gone. After a shortage, the call may be repeated.
+// After any other error, `recovered` must not be continued.
+Status RecoverMore(FileSystem& files, const std::string& directory, const Identity& identity,
+                   const RecoveryOptions& options, Recovered* recovered);
 
 }  // namespace scriptorium
 

@@ -44,10 +44,12 @@ struct Held {
 Result<std::string> TextOf(const JournalView& view) {
   std::string text;
   for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
-    const Sublog& log = view.index().Find(sublog);
-    Held held{log.log_start().index, {}, log.value()};
-    if (log.tail().index > held.start) {
-      const Result<ReadPlan> plan = PlanThrough(view.index(), view.end(), sublog, log.tail().index, SIZE_MAX);
+    const SublogBase log = view.VisitIndex([&](const LogIndex& index, Position) { return index.Find(sublog).Base(); });
+    Held held{log.log_start.index, {}, log.value};
+    if (log.tail.index > held.start) {
+      const Result<ReadPlan> plan = view.VisitIndex([&](const LogIndex& index, Position end) {
+        return PlanThrough(index, end, sublog, log.tail.index, SIZE_MAX);
+      });
       CHECK_OK(plan.status());
       Bytes bytes(plan.value().bytes);
       if (Status status = view.Read(plan.value(), bytes.data()); !status.ok()) return status;
@@ -88,10 +90,16 @@ class Writer {
     while (journal->Drive(true)) continue;
     history.Acknowledged(now, recorder.durable);
   }
-  Status Append(uint64_t sublog, uint32_t count, uint32_t bytes) {
-    Bytes batch = MakeBatch(sublog, 1, held_[sublog].tail() + 1, count, bytes);
-    return Apply({{.sublog = sublog, .batch = batch}});
+  // Appends `count` entries atomically: in one batch, or with `is_split` in a batch each, as a DurableLog does.
+  Status Append(uint64_t sublog, uint32_t count, uint32_t bytes, bool is_split = false) {
+    Bytes batches;
+    for (uint32_t done = 0; done < count; done += is_split ? 1 : count) {
+      const Bytes batch = MakeBatch(sublog, 1, held_[sublog].tail() + 1 + done, is_split ? 1 : count, bytes);
+      batches.insert(batches.end(), batch.begin(), batch.end());
+    }
+    return Apply({{.sublog = sublog, .batch = batches}});
   }
+  const Held& held(uint64_t sublog) const { return held_[sublog]; }
   // The first change gets a new value.
   Status Apply(std::vector<Change> changes) {
     const Bytes value(Below(5) * kMaxValueBytes / 4, static_cast<uint8_t>(++now));
@@ -132,7 +140,7 @@ class Writer {
       if (now == 0) return Append(kQuiet, 5, 100);
       if (now == 1) return Apply({{.sublog = kQuiet, .truncate_from = 3}});
       if (now == 2) return Append(kQuiet, 2, 50);
-      if (choice < 6) return Append(sublog, 1 + Below(5), Below(14000));
+      if (choice < 6) return Append(sublog, 1 + Below(5), Below(14000), choice < 3);
       if (choice < 8)
         return Apply({{.sublog = sublog, .truncate_from = log.start + 1 + Below(log.entries.size() + 1)}});
       return Apply({Trim(sublog), Trim(1 - sublog)});
@@ -279,7 +287,7 @@ TEST("blocks written while a view opens cause neither a damage report nor a rest
     });
     const auto view = JournalView::Open(beside, kDirectory, {});
     CHECK_OK(view.status());
-    CHECK(view.value()->index().Damage().empty());
+    CHECK(view.value()->VisitIndex([](const LogIndex& index, Position) { return index.Damage(); }).empty());
     if (point == 0) lists = beside.lists;
     CHECK_EQUAL(beside.lists, lists);
   }
@@ -313,7 +321,7 @@ TEST("a view does not report damage for a sector that it reads in the middle of 
   Writer writer(1, WriteMode::kSync);
   writer.Run(2);
   const std::string before = writer.Text();
-  const uint32_t block = JournalView::Open(writer.disk, kDirectory, {}).value()->end().offset;
+  const uint32_t block = writer.journal->VisitIndex([](const LogIndex&, Position end) { return end.offset; });
   CHECK_OK(writer.Append(0, 1, 2500));
   writer.Flush();
   // The tear lasts while recovery reads the block again, and while it tries to reconstruct it.
@@ -351,7 +359,8 @@ TEST("a view keeps all acknowledged entries when a segment is reused while the v
     beside.older = {0, 32 << 10};
     const auto view = JournalView::Open(beside, kDirectory, {});
     CHECK_OK(view.status());
-    CHECK(view.value()->index().Find(0).tail().index >= acknowledged);
+    const auto tail_of = [](const LogIndex& index, Position) { return index.Find(0).tail().index; };
+    CHECK(view.value()->VisitIndex(tail_of) >= acknowledged);
   }
 }
 
@@ -451,4 +460,119 @@ TEST("S27: on a full disk, batches and values leave room for a truncation, also 
   CHECK_EQUAL(TextOf(writer.disk), writer.Text());
   writer.disk.SetFull(false);
   CHECK_OK(writer.Append(0, 1, 70 << 10));
+}
+
+TEST("a view that is refreshed during writes shows one consistent state that includes all acknowledged changes") {
+  int continued = 0;
+  int anew = 0;
+  for (uint64_t seed = 1; seed <= 20; seed += Stride()) {
+    Writer writer(seed, seed % 3 == 0 ? WriteMode::kRing : WriteMode::kSync);
+    uint64_t random = seed;
+    Beside beside(writer.disk, [&] {
+      if (NextRandom(&random) % (seed % 2 == 0 ? 12 : 300) == 0) writer.Run(seed % 2 == 0 ? 1 : 50);
+    });
+    const auto view = JournalView::Open(beside, kDirectory, {});
+    CHECK_OK(view.status());
+    for (int round = 0; round < 40; ++round) {
+      writer.Run(static_cast<int>(NextRandom(&random) % 3));
+      const size_t oldest = writer.history.states().size() - 1;
+      const Result<LogIndex::Changes> changes = view.value()->Refresh();
+      CHECK_OK(changes.status());
+      ++(changes.value().contains(kQuiet) && changes.value().at(kQuiet) == 0 ? anew : continued);
+      const Result<std::string> text = TextOf(*view.value());
+      const std::vector<std::string>& states = writer.history.states();
+      if (!text.ok()) CHECK_CODE(text.status(), Code::kRangeGone);
+      if (text.ok())
+        CHECK(std::find(states.begin() + static_cast<ptrdiff_t>(oldest), states.end(), text.value()) != states.end());
+    }
+  }
+  CHECK(continued > 2 * anew);
+}
+
+TEST("a refresh names each sublog that has changed, and the lowest index from which it was cut") {
+  Writer writer(1, WriteMode::kSync);
+  CHECK_OK(writer.Append(0, 9, 10));
+  CHECK_OK(writer.Append(1, 9, 10));
+  writer.Flush();
+  const auto view = JournalView::Open(writer.disk, kDirectory, {}).value();
+  CHECK(view->Refresh().value().empty());
+  CHECK_OK(writer.Apply({{.sublog = 0, .truncate_from = 4}}));
+  CHECK_OK(writer.Append(0, 9, 10));
+  CHECK_OK(writer.Apply({{.sublog = 0, .truncate_from = 7}}));
+  CHECK_OK(writer.Apply({{.sublog = 1, .truncate_from = 10}}));
+  writer.Flush();
+  CHECK(view->Refresh().value() == LogIndex::Changes({{0, 4}, {1, LogIndex::kNoCut}}));
+  CHECK(view->Refresh().value().empty());
+}
+
+TEST("a crash at any operation of a copy leaves either no journal or the whole copy") {
+  constexpr char kCopy[] = "/copy";
+  for (const int steps : {0, 5, kSteps}) {
+    const auto copy = [&](Writer& writer, uint64_t crash_after) {
+      writer.Run(steps);
+      const auto view = JournalView::Open(writer.disk, kDirectory, {}).value();
+      const uint64_t before = writer.disk.operations();
+      if (crash_after > 0) writer.disk.Plan(before + crash_after, Fault::kCrash);
+      const Status status = view->CopyTo(kCopy, [](uint64_t, uint64_t) { return true; });
+      return std::pair(status, writer.disk.operations() - before);
+    };
+    Writer whole(1, WriteMode::kSync);
+    const auto [copied, operations] = copy(whole, 0);
+    CHECK_OK(copied);
+    for (uint64_t operation = 1; operation <= operations + 1; ++operation) {
+      Writer writer(1, WriteMode::kSync);
+      const Status status = copy(writer, operation).first;
+      for (const Survival survival : {Survival::kNothing, Survival::kEverything, Survival::kRandom}) {
+        const auto after = writer.disk.AfterCrash(survival, operation);
+        const auto view = JournalView::Open(*after, kCopy, {});
+        if (!view.ok()) {
+          CHECK(!status.ok() && view.status().code() != Code::kCorrupt);
+          continue;
+        }
+        CHECK_EQUAL(TextOf(*view.value()).value(), writer.Text());
+        CheckClean(InspectDirectory(*after, kCopy, SIZE_MAX));
+      }
+    }
+  }
+}
+
+TEST("a copy of a journal whose segments are held is complete although the writer drops and moves its batches") {
+  Writer writer(1, WriteMode::kSync);
+  writer.Run(kSteps);
+  const std::string expected = writer.Text();
+  for (const bool is_held : {true, false}) {
+    const std::string directory = is_held ? "/held" : "/free";
+    writer.journal->HoldSegments(is_held);
+    const Status status = JournalView::Open(writer.disk, kDirectory, {}).value()->CopyTo(directory, [&](auto, auto) {
+      writer.Run(kSteps);
+      return true;
+    });
+    CHECK_CODE(status, is_held ? Code::kOk : Code::kRangeGone);
+    const auto copy = JournalView::Open(writer.disk, directory, {});
+    CHECK_CODE(copy.status(), is_held ? Code::kOk : Code::kNotFormatted);
+    if (is_held) CHECK_EQUAL(TextOf(*copy.value()).value(), expected);
+  }
+}
+
+TEST("a pass in disk order visits every entry once, and each sublog in order, also after compaction") {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    Writer writer(seed, WriteMode::kSync);
+    writer.Run(static_cast<int>(seed) * 4);
+    Held found[kSublogs];
+    for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) found[sublog].start = writer.held(sublog).start;
+    DiskOrder pass = writer.journal->VisitIndex([](const LogIndex& index, Position) { return DiskOrder(index); });
+    for (;;) {
+      const ReadPlan plan = writer.journal->VisitIndex(
+          [&](const LogIndex& index, Position end) { return pass.Next(index, end, 20'000); });
+      if (plan.pieces.empty()) break;
+      Bytes bytes(plan.bytes);
+      CHECK_OK(writer.journal->Read(plan, bytes.data()));
+      auto at = bytes.begin();
+      for (const ReadPlan::Piece& piece : plan.pieces) {
+        found[piece.sublog].Add({at, at + piece.bytes});
+        at += piece.bytes;
+      }
+    }
+    for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) CHECK(found[sublog].entries == writer.held(sublog).entries);
+  }
 }

@@ -125,7 +125,8 @@ TEST("readers on other threads always find a durable batch while compaction move
     logs.LeaveLiveBatches(6);
     logs.MoveWhileReading([&] {
       CHECK_OK(logs.journal->PlanRead(1, 1, SIZE_MAX).status());
-      CHECK_OK(logs.journal->PlanReadThrough(1, 2, SIZE_MAX).status());
+      logs.journal->VisitIndex(
+          [](const LogIndex& index, Position end) { CHECK_OK(PlanThrough(index, end, 1, 2, SIZE_MAX).status()); });
     });
   }
 }

@@ -46,10 +46,10 @@ constexpr int kTooMany = 150;
 // Appends kTooMany batches at once. `shortage` runs after their space was reserved, so the journal accepts them.
 template <typename Shortage>
 uint64_t AppendTooMuch(Journal& journal, Shortage shortage) {
-  Bytes batches = Batches(journal, kTooMany);
-  CHECK_OK(journal.Admit(kTooMany, batches.size()));
+  CHECK_OK(journal.Admit(kTooMany, Batches(journal, kTooMany).size()));
   shortage();
-  const Result<uint64_t> last = journal.FinishAndAppend(batches);
+  Result<uint64_t> last = 0;
+  for (int batch = 0; batch < kTooMany && last.ok(); ++batch) last = journal.Append(Batches(journal, 1));
   CHECK_OK(last.status());
   return last.value();
 }
@@ -189,7 +189,7 @@ TEST("S27: a full disk keeps room for votes and truncations even when the backgr
     }
     CHECK_CODE(write_sequence.status(), Code::kNoSpace);
     Bytes many = Batches(*journal, kTooMany);
-    CHECK_CODE(journal->FinishAndAppend(many).status(), Code::kNoSpace);
+    CHECK_CODE(journal->AppendAll(many, 0).status(), Code::kNoSpace);
     const uint64_t tail = TailOf(*journal);
     for (uint64_t term = 2; term < 12; ++term) keep(journal->SaveHardState(0, {term, Incarnation(1)}));
     keep(journal->TruncateSuffix(0, tail));

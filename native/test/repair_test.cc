@@ -94,7 +94,7 @@ TEST("S53: scrubbing checks a batch only once the batch is durable") {
   CHECK_EQUAL(journal.ScrubStep(), size_t{0});
   CHECK_EQUAL(journal.ScrubStep(), size_t{0});
   while (journal.Drive(true)) continue;
-  CHECK_EQUAL(journal.ScrubStep(), size_t{160});
+  CHECK_EQUAL(journal.ScrubStep(), size_t{4096});
   CHECK_EQUAL(journal.ScrubStep(), size_t{0});
 }
 

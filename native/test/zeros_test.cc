@@ -109,6 +109,25 @@ TEST("the journal starts writing zeros when blocks become small, and stops when 
   CHECK(Describe(*log.journal) == log.model.Describe());
 }
 
+TEST("in a young journal, the zeros advance fast enough to fill a segment of twice the size in time") {
+  FaultFileSystem disk(1);
+  FormatOptions format = TinyFormat();
+  format.first_segment_bytes = kSmallSegmentBytes;
+  format.segment_bytes = 64 << 20;
+  CHECK_OK(Journal::Format(disk, format));
+  Recorder recorder;
+  const auto journal = std::move(Journal::Open(disk, TinyOpen(), recorder).value());
+  constexpr Position kReached{2, 2 << 20};
+  const auto end = [&] { return journal->VisitIndex([](const LogIndex&, Position durable) { return durable; }); };
+  for (uint64_t index = 1; end() < kReached; ++index) {
+    CHECK_OK(journal->Append(MakeBatch(0, 1, index, 1, 12'000)).status());
+    while (journal->Drive(true)) continue;
+  }
+  const auto file = disk.Open(JoinPath(kDirectory, SegmentName(kReached.segment)), OpenMode::kRead, false);
+  // The next segment exists only for the last three quarters of the current one.
+  CHECK(file.value()->NextHole(kReached.offset).begin >= kReached.offset * 2 * 4 / 3);
+}
+
 TEST("a power cut while zeros are unflushed loses no record, and zero filling resumes afterwards") {
   Growing log;
   for (uint64_t seed = 1; seed <= 3; ++seed) {

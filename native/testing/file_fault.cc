@@ -117,8 +117,12 @@ Result<std::unique_ptr<DirectoryLock>> FaultFileSystem::Lock(const std::string& 
 
 Result<Volume> FaultFileSystem::Describe(const std::string&) {
   std::lock_guard lock(mutex_);
-  return Volume{
-      .file_system = "fault", .direct = true, .alignment = alignment_, .syncs_writes = true, .durability_warning = {}};
+  return Volume{.file_system = "fault",
+                .direct = true,
+                .alignment = alignment_,
+                .read_alignment = alignment_,
+                .syncs_writes = true,
+                .durability_warning = {}};
 }
 
 uint64_t FaultFileSystem::RandomNumber() {

@@ -56,7 +56,7 @@ void MarkEveryDamage(FileSystem& files, const std::string& directory, const Iden
         open_segment = entry.segment;
       }
       if (IsBatchIntact(*file, options, sublog, entry) || IsBatchIntact(*file, options, sublog, entry)) continue;
-      const Status kept = CheckSegmentKept(files, directory, identity, options, *recovered, entry.segment);
+      const Status kept = CheckSegmentKept(files, directory, identity, options, recovered->HeaderOf(entry.segment));
       if (kept.code() == Code::kRangeGone) continue;
       damage.push_back({sublog, entry.first_index, 0, {entry.segment, entry.offset}});
     }
@@ -115,6 +115,10 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   for (const auto& [sublog, log] : index.sublogs()) {
     if (log.is_deleted()) continue;
     inspection.logs.push_back({sublog, log.log_start(), log.tail(), log.bytes(), log.value()});
+    for (size_t at = 0; identity.is_extended && at < log.batches().size(); ++at) {
+      const BatchEntry& entry = log.batches()[at];
+      if (entry.is_noop) inspection.lost.push_back({sublog, entry.first_index, log.LastIndexOf(at), entry.place()});
+    }
   }
   return inspection;
 }

@@ -32,6 +32,7 @@ struct Inspection {
   RecoveryReport report;
   Status verdict;                    // OK if the journal can be opened, else the error of opening it.
   std::vector<DamagedRange> damage;  // Damaged batches in the logs; empty if the directory cannot be opened.
+  std::vector<DamagedRange> lost;    // The placeholders of a DurableLog (MakePlaceholder() in format/batch.h).
 };
 
 // Inspects `directory`, and lists at most `max_blocks` of its newest blocks. Errors are reported in `verdict`.

@@ -3,10 +3,8 @@
 #include "tools/offline_repair.h"
 
 #include <algorithm>
-#include <cstring>
 
-#include "base/crc32c.h"
-#include "base/little_endian.h"
+#include "format/segment_copy.h"
 #include "format/superblock.h"
 #include "journal/journal.h"
 #include "recovery/late_writes.h"
@@ -16,7 +14,6 @@ namespace {
 
 constexpr char kAsideSuffix[] = ".corrupt";
 constexpr char kAsideTemporary[] = "aside.tmp";
-constexpr size_t kCopyBytes = 256 << 10;
 
 // Each segment stores its header twice. Returns the segments in which one of the two copies is damaged.
 Result<std::vector<uint64_t>> FindDamagedHeaders(FileSystem& files, const std::string& directory,
@@ -128,61 +125,22 @@ Status Repairer::CopyAside(uint64_t number) {
   if (!from.ok()) return from.status();
   Result<std::unique_ptr<File>> to = files_.Open(temporary, OpenMode::kCreateOrReplace, false);
   if (!to.ok()) return to.status();
-  AlignedBuffer chunk(kCopyBytes, kMaxAlignment);
-  for (uint64_t offset = 0;;) {
-    Result<size_t> read = from.value()->ReadAt(chunk.data(), chunk.size(), offset);
-    if (!read.ok()) return read.status();
-    if (read.value() == 0) break;
-    if (Status status = WriteFully(*to.value(), chunk.data(), read.value(), offset, 1); !status.ok()) return status;
-    offset += read.value();
-    if (read.value() < chunk.size()) break;
-  }
-  Status status = to.value()->Sync();
+  Status status = CopyFile(*from.value(), *to.value());
   if (status.ok()) status = files_.Rename(temporary, aside.value());
   return status.ok() ? files_.SyncDirectory(directory_) : status;
 }
 
-// Atomically replaces a segment file with a copy that has zeros from `end` on. The copy's header has the same nonce (a
-// random number) as the original's, because the kept blocks repeat that nonce and are valid only if it matches.
+// Atomically replaces a segment file with a copy that has zeros from `end` on.
 Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   const std::string path = PathOf(end.segment);
   Result<std::unique_ptr<File>> from = files_.Open(path, OpenMode::kRead, volume_.direct);
   if (!from.ok()) return from.status();
   Result<ReadSegmentHeader> loaded = LoadSegmentHeader(*from.value(), end.segment, identity);
   if (!loaded.ok()) return loaded.status();
-  SegmentHeader header = loaded.value().header;
-  AlignedBuffer bytes(header.segment_bytes, kMaxAlignment);
-  const uint64_t kept = RoundUp(end.offset, kMaxAlignment);
-  if (Status status = ReadFully(*from.value(), bytes.data(), std::min(kept, header.segment_bytes), 0); !status.ok()) {
-    return status;
-  }
-  std::memset(bytes.data() + end.offset, 0, header.segment_bytes - end.offset);
-  if (header.used_before) {
-    // The file was reused, so it has a table with a checksum of what each sector held before (format/prior_content.h).
-    // Recovery treats a sector that matches its checksum as unwritten. The zeroed sectors must look unwritten, and the
-    // kept sectors must look written. So compute the table from the new content, which makes every sector match. Then
-    // invert the checksums of the kept sectors.
-    uint8_t* table = bytes.data() + 2 * kSegmentHeaderBytes;
-    std::vector<uint8_t> prior(PriorTableBytes(header.segment_bytes));
-    NotePriorContent({bytes.data(), header.segment_bytes}, 0, prior.data());
-    for (uint64_t sector = 0; sector < end.offset / kSectorBytes; ++sector) {
-      uint8_t* crc = &prior[sector * sizeof(uint32_t)];
-      Store<uint32_t>(crc, ~Load<uint32_t>(crc));
-    }
-    std::memcpy(table, prior.data(), prior.size());
-    header.prior_crc = Crc32c(table, prior.size());
-  }
-  EncodeSegmentHeader(header, bytes.data());
-  EncodeSegmentHeader(header, bytes.data() + kSegmentHeaderBytes);
   const std::string temporary = JoinPath(directory_, kPrepareName);
-  Result<std::unique_ptr<File>> to = files_.Open(temporary, OpenMode::kCreateOrReplace, volume_.direct);
+  Result<std::unique_ptr<File>> to = files_.Open(temporary, OpenMode::kCreateOrReplace, false);
   if (!to.ok()) return to.status();
-  Status status = to.value()->Allocate(header.segment_bytes);
-  if (status.ok()) {
-    status =
-        WriteFully(*to.value(), bytes.data(), header.segment_bytes, 0, std::max(header.alignment, volume_.alignment));
-  }
-  if (status.ok()) status = to.value()->Sync();
+  Status status = CopySegmentUpTo(*from.value(), loaded.value().header, end.offset, *to.value());
   if (status.ok()) status = files_.Rename(temporary, path);
   return status.ok() ? files_.SyncDirectory(directory_) : status;
 }

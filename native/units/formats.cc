@@ -9,6 +9,7 @@
 #include "format/prior_content.cc"
 #include "format/sector_sums.cc"
 #include "format/segment.cc"
+#include "format/segment_copy.cc"
 #include "format/superblock.cc"
 #include "format/trailer.cc"
 #include "index/log_index.cc"

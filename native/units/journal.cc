@@ -1,6 +1,7 @@
 // Compiles the journal, its write path and its tools as one unit, so that their headers are parsed only once.
 #include "journal/journal.cc"
 
+#include "journal/disk_order.cc"
 #include "journal/journal_apply.cc"
 #include "journal/journal_compact.cc"
 #include "journal/journal_create.cc"
@@ -9,6 +10,7 @@
 #include "journal/journal_reserve.cc"
 #include "journal/journal_view.cc"
 #include "journal/read_plan.cc"
+#include "journal/read_queue.cc"
 #include "journal/scrubber.cc"
 #include "tools/inspect.cc"
 #include "tools/offline_repair.cc"

@@ -40,12 +40,14 @@ uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geo
 // - Any other group gets the type kBatch, which keeps it out of the reserve, even if the group has no batch. Otherwise
 //   repeated writes of a sublog's metadata (kValue) could use up the reserve and leave no room for a truncation.
 Footprint::Footprint(std::span<const NewRecord> records) : Footprint(RecordType::kBatch, 0) {
+  size_t batches = 0;
   for (const NewRecord& record : records) {
     payload_bytes += RecordBytes(record.payload.size());
     if (!HoldsBatch(record.type)) footer_bytes += RecordBytes(record.payload.size());
+    if (HoldsBatch(record.type) && ++batches > 1) footer_bytes += kMaxBatchEntryBytes;
     if (record.type == RecordType::kTruncatePrefix || record.type == RecordType::kTruncateSuffix) type = record.type;
   }
-  if (footer_bytes < payload_bytes) type = RecordType::kBatch;
+  if (batches > 0) type = RecordType::kBatch;
   payload_bytes -= kRecordHeaderBytes;
 }
 
@@ -62,6 +64,9 @@ BlockStream::BlockStream(size_t max_block_bytes, const Start& start, SegmentStor
 Status BlockStream::Admit(const Footprint& wanted, bool promised) {
   const RecordType type = wanted.type;
   const size_t payload_bytes = wanted.payload_bytes;
+  if (BlockBytesFor(payload_bytes) > kMaxBlockBytes) {
+    return Status(Code::kTooLarge, "records of " + std::to_string(payload_bytes) + " bytes do not fit a block");
+  }
   if (!promised) {
     if (Status status = SpaceLeft(); !status.ok()) return status;
   }

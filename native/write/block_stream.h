@@ -40,12 +40,11 @@ struct NewRecord {
 struct Footprint {
   Footprint(RecordType type, size_t payload_bytes)
       : type(type), payload_bytes(payload_bytes), footer_bytes(HoldsBatch(type) ? 0 : payload_bytes) {}
-  // At most one of the records may be a batch.
   explicit Footprint(std::span<const NewRecord> records);
 
   RecordType type;       // Decides how much of a segment's reserve may be used.
   size_t payload_bytes;  // Size of the payload. For a group: the total size of its records, minus one record header.
-  size_t footer_bytes;   // Bytes that are also copied into the segment's footer, which repeats all non-batch records.
+  size_t footer_bytes;   // What the segment's footer needs for the records, beyond the entry for one batch.
 };
 
 class BlockStream {

@@ -406,6 +406,16 @@ void SegmentStore::Release(uint64_t number) {
   Notify();
 }
 
+void SegmentStore::Hold(bool is_held) {
+  std::lock_guard lock(mutex_);
+  if (is_held) {
+    ++holds_;
+  } else if (holds_ > 0) {
+    --holds_;
+  }
+  Notify();
+}
+
 bool SegmentStore::Released(uint64_t number) const {
   std::lock_guard lock(mutex_);
   return number < released_;
@@ -618,7 +628,7 @@ bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
     if (!space_.is_short() || headers_.find(number) != headers_.end()) CallPrepared(lock);
   } else if (!finished_.empty()) {
     WriteNextTrailer(lock);
-  } else if (freed_ < released_) {
+  } else if (freed_ < released_ && holds_ == 0) {
     Free(lock);
   } else if (ReserveDueAt() <= now) {
     (void)GrowReserve(lock);

@@ -122,6 +122,8 @@ class SegmentStore {
   void Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums);
   // Frees all segments below `number` in the background. The journal record that made them unneeded must be durable.
   void Release(uint64_t number);
+  // Adds or removes a hold. While there is one, the files of released segments stay as they are.
+  void Hold(bool is_held);
   // True if the segment is released. Its file may then have been reused, so the caller must discard what it has read.
   bool Released(uint64_t number) const;
   // Call this before acknowledging blocks that were written to `file`. Writes to a deleted file succeed, so only a look
@@ -241,6 +243,7 @@ class SegmentStore {
   uint64_t freed_ = 0;                   // Free() has run for all segments below this number, with or without success.
   std::vector<uint64_t> free_segments_;  // Numbers of segment files that can be reused.
   bool give_up_free_segments_ = false;
+  uint32_t holds_ = 0;
   uint64_t give_back_below_ = 0;
   std::atomic<bool> stopped_{false};
   Thread thread_;

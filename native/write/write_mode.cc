@@ -30,6 +30,17 @@ Status Try(WriteQueue& queue, File& scratch, uint32_t alignment) {
 
 }  // namespace
 
+bool TakesDirectWrites(FileSystem& files, const std::string& directory, const Volume& volume) {
+  const std::string path = JoinPath(directory, kPrepareName);
+  Result<std::unique_ptr<WriteQueue>> queue = files.OpenQueue(WriteMode::kSync, 1);
+  Result<std::unique_ptr<File>> scratch = files.Open(path, OpenMode::kCreateOrReplace, true);
+  // A directory that takes no file at all fails later, with a better reason.
+  if (!queue.ok() || !scratch.ok()) return true;
+  const Status status = Try(*queue.value(), *scratch.value(), volume.alignment);
+  (void)files.Remove(path);
+  return status.ok() || status.is_short();
+}
+
 Status CheckSynced(const Volume& volume, WriteMode mode) {
   if (mode == WriteMode::kSync || volume.syncs_writes || volume.forgets) return Status();
   return Status(Code::kBadOption, "the write mode " + std::string(WriteModeName(mode)) +

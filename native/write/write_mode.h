@@ -22,6 +22,10 @@ struct ChosenQueue {
   uint32_t depth = 1;  // Maximum number of concurrent writes.
 };
 
+// Makes a direct write and a sync in `directory`, and returns false if the file system refuses them. A file system that
+// the journal does not know may open a file for direct I/O, and refuse only the write.
+bool TakesDirectWrites(FileSystem& files, const std::string& directory, const Volume& volume);
+
 // Returns BAD_OPTION if writes in `mode` may be less durable on `volume` than a write followed by fdatasync. A test
 // write cannot replace this check: on FUSE, for example, a synchronous write may succeed without being synced.
 Status CheckSynced(const Volume& volume, WriteMode mode);

@@ -22,6 +22,9 @@ constexpr uint32_t kBlocksPerPiece = 10;
 // zeros before blocks reach it. The next segment is created when only 3/4 of the current segment is left for blocks.
 // So zeros must be written at least 4/3 as fast as blocks.
 constexpr uint32_t kZerosPercent = 160;
+// In a young journal, the next segment is twice as large as the current one. At the usual rate the zeros would fall
+// behind, and be written into the segment that has the blocks, where each piece costs a block an extra flush.
+constexpr uint32_t kZerosPercentWhileGrowing = 2 * kZerosPercent;
 // Minimum size of a piece in the segment that blocks are being written to. A piece there changes the file's metadata,
 // so the next block's write needs an extra flush. The minimum size keeps these flushes rare.
 constexpr uint32_t kMinNearPieceBytes = 256 << 10;
@@ -58,7 +61,9 @@ void ZeroFiller::Count(uint32_t block_bytes) {
   bytes_ += block_bytes;
   if (++blocks_ < kBlocksPerPiece) return;
   const bool earns = bytes_ < kBlocksPerPiece * kLargeBlockBytes && segments_.Exists(Next().segment);
-  earned_ = earns ? std::min(earned_ + bytes_ * kZerosPercent / 100, kMaxPieceBytes) : 0;
+  const bool is_growing = segments_.SizeOf(reserved_.segment + 1) > segments_.SizeOf(reserved_.segment);
+  const uint32_t percent = is_growing ? kZerosPercentWhileGrowing : kZerosPercent;
+  earned_ = earns ? std::min(earned_ + bytes_ * percent / 100, kMaxPieceBytes) : 0;
   blocks_ = bytes_ = 0;
   if (IsDue()) segments_.Wake();
 }

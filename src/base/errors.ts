@@ -64,6 +64,7 @@ export const ERRORS = {
   LOCKED: { outcome: 'not-executed', retriable: false },
   UNSUPPORTED_FORMAT: { outcome: 'not-executed', retriable: false },
   CORRUPT: { outcome: 'not-executed', retriable: false },
+  ENTRIES_LOST: { outcome: 'not-executed', retriable: false },
   UNCERTAIN_TAIL: { outcome: 'not-executed', retriable: false },
   NO_DIRECT_IO: { outcome: 'not-executed', retriable: false },
   NO_SPACE: { outcome: 'not-executed', retriable: true },

@@ -54,6 +54,7 @@ const BY_CODE: Partial<Record<ErrorCode, number>> = {
   LOCKED: EXIT.refusedData,
   UNSUPPORTED_FORMAT: EXIT.refusedData,
   CORRUPT: EXIT.refusedData,
+  ENTRIES_LOST: EXIT.refusedData,
   UNCERTAIN_TAIL: EXIT.refusedData,
   NOT_BUILT: EXIT.environment,
   PORT_IN_USE: EXIT.environment,

@@ -46,7 +46,7 @@ const unlessUnreadable = <Result>(reading: Promise<Result>): Promise<Result | nu
 async function checkShard(directory: string, clusterId: string, view: NativeView, log: Log): Promise<void> {
   const objects = await ObjectStore.open(await BlobFiles.open(directory, clusterId, log.sublog));
   const batchAt = async (index: number) =>
-    decodeBatch(await translateErrorsAsync(() => view.read(log.sublog, index, 1, false, true)));
+    decodeBatch(await translateErrorsAsync(() => view.read(log.sublog, index, 1, undefined, true)));
   const codes = objects.verified.flatMap(({ snapshot }) =>
     snapshot.id.index >= log.logStart.index ? (snapshot.code ?? []) : [],
   );

@@ -6,8 +6,8 @@ import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
-import { syncFolder } from './blobs/new-file.ts';
 import { cannotMake } from './file-errors.ts';
+import { syncFolder } from './sync-file.ts';
 
 const markIn = (directory: string): string => join(directory, 'log-was-cut');
 

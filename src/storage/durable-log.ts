@@ -7,25 +7,25 @@
  *
  * - This file opens and closes the journal.
  * - sublog.ts changes one log, and log-reader.ts reads it. They share the state in log-state.ts.
+ * - batch-reads.ts fetches batches for the readers of all logs (logs.ts).
  * - tick-commit.ts batches the appends to all logs, and resolves their promises when they are durable.
  * - change-order.ts makes changes wait for room, and fails those behind a refused change.
- * - last-batch.ts keeps the batch that `get` has read last.
  * - log-snapshots.ts stores the snapshot of a log in a second, hidden log.
  * - reclaimer.ts returns the space of dropped entries to a disk that is nearly full.
- * - read-only-log.ts reads a directory while another process writes to it.
- * - journal-tools.ts inspects and repairs a directory.
+ * - read-only-log.ts reads a directory while another process writes to it, through journal-view.ts.
+ * - backup.ts copies a directory. journal-tools.ts inspects one, and repair.ts repairs it.
  */
 
-import { mkdir, realpath } from 'node:fs/promises';
-import { dirname } from 'node:path';
-import { isScriptoriumError } from '../base/errors.ts';
+import { resolve } from 'node:path';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
 import { retry } from '../base/shortage.ts';
-import { syncFolderIfSupported } from './blobs/new-file.ts';
+import { type BackupOptions, backUp, makeParents } from './backup.ts';
 import { ChangeQueue, closed } from './change-order.ts';
-import { codeOf, making } from './file-errors.ts';
+import { making } from './file-errors.ts';
 import { Journal } from './journal.ts';
 import {
+  type DamagedRange,
   DURABLE_LOG_OWNER,
   type DurableLogOptions,
   type JournalOptions,
@@ -33,8 +33,10 @@ import {
   type RecoveryReport,
   WRITE_RULES,
 } from './journal-types.ts';
-import { LastBatch } from './last-batch.ts';
+import { JournalView } from './journal-view.ts';
+import { describeRange, type LostOptions, readAll, type SublogEntry, wayOutOfDamage } from './log-reader.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
+import { type LogSource, Logs } from './logs.ts';
 import { ReadOnlyLog } from './read-only-log.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { discardUnfinished, LogCountLimit, type SharedParts, Sublog } from './sublog.ts';
@@ -71,18 +73,23 @@ export class DurableLog extends Sublog {
   /** What recovery found in the directory. */
   readonly report: RecoveryReport;
   readonly #parts: SharedParts;
-  readonly #sublogs: Map<number, Sublog>;
+  readonly #sublogs = new Map<number, Sublog>([[0, this]]);
   #closing: Promise<void> | null = null;
+  /** Abandons the backups that are under way when the log is closed. */
+  readonly #backups = new AbortController();
 
-  private constructor(parts: SharedParts, sublogs: Map<number, Sublog>) {
+  private constructor(parts: SharedParts) {
     super(0, parts);
     this.report = parts.journal.report;
     this.#parts = parts;
-    this.#sublogs = sublogs.set(0, this);
   }
 
   /**
-   * Locks the directory and recovers its logs. If the call rejects, the directory is unchanged.
+   * Locks the directory and recovers its logs. If the call rejects, the logs are unchanged.
+   *
+   * Of the older segment files, the call reads only the lists of their contents. So it finds damaged entries only in the
+   * newest file, and then rejects with CORRUPT, unless `onDamage` is given. Damage elsewhere is found by the first read
+   * of those entries, or by the background check.
    * @example const log = await DurableLog.open({ directory: './orders', create: true });
    * @throws BAD_OPTION, NOT_FORMATTED, NOT_EMPTY, LOCKED, CORRUPT, UNCERTAIN_TAIL, UNSUPPORTED_FORMAT, NO_DIRECT_IO,
    * NO_SPACE, READ_ONLY, IO_ERROR; WRONG_IDENTITY if the directory belongs to a scribe.
@@ -92,7 +99,9 @@ export class DurableLog extends Sublog {
     const { create = false, maxPendingBytes = 64 * MEBIBYTE, ...rest } = options;
     const commit = new TickCommit(() => journal, maxPendingBytes);
     const queue = new ChangeQueue(commit);
-    const sublogs = new Map<number, Sublog>();
+    const directory = resolve(options.directory);
+    const logs = new Logs(sourceOf(directory, () => journal, commit));
+    const { onDamage = (range: DamagedRange) => warn(describeDamage(directory, range)) } = options;
     const journalOptions: JournalOptions = {
       ...rest,
       identity: { scribeId: DURABLE_LOG_OWNER },
@@ -100,7 +109,7 @@ export class DurableLog extends Sublog {
       keepsReserve: true,
       // `queue` enforces the user's limit by waiting. The journal would refuse, so it gets the highest limit there is.
       maxPendingBytes: 1024 * MEBIBYTE,
-      onDamage: (range) => rest.onDamage?.(asUserSees(range)),
+      onDamage: (range) => onDamage(asUserSees(range)),
       onDurable: (writeSequence) => {
         commit.durable(writeSequence);
         queue.advance();
@@ -112,16 +121,27 @@ export class DurableLog extends Sublog {
       onFailure: (error) => {
         commit.fail(error);
         queue.advance();
-        for (const sublog of sublogs.values()) sublog.wakeReaders();
+        logs.wakeReaders();
       },
     };
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
+    try {
+      for (const range of journal.damage().map(asUserSees)) {
+        if (options.onDamage === undefined) throw new ScriptoriumError('CORRUPT', describeDamage(directory, range));
+        options.onDamage(range);
+      }
+    } catch (error) {
+      await journal.close();
+      throw error;
+    }
+    const { durabilityWarning } = journal.stats();
+    if (durabilityWarning !== null) warn(`a power cut may take acknowledged entries, because ${durabilityWarning}`);
     const hidden = journal.sublogs().filter(isHidden);
     await Promise.all(hidden.map((sublog) => discardUnfinished(journal, commit, sublog)));
     const reclaimer = new Reclaimer(journal, commit, options.directory);
     reclaimer.dropped(); // the previous process may have ended before the space of its last drop had come back
     const logLimit = new LogCountLimit(journal.sublogs());
-    return new DurableLog({ journal, commit, queue, logLimit, reclaimer }, sublogs);
+    return new DurableLog({ journal, logs, commit, queue, logLimit, reclaimer });
   }
 
   /**
@@ -133,7 +153,7 @@ export class DurableLog extends Sublog {
    */
   static async openReadOnly(options: Pick<DurableLogOptions, 'directory'>): Promise<ReadOnlyLog> {
     checkReadOnlyOptions(options);
-    return retry(() => ReadOnlyLog.open(options.directory));
+    return new ReadOnlyLog(await JournalView.open(options.directory));
   }
 
   /**
@@ -156,7 +176,41 @@ export class DurableLog extends Sublog {
    * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
    */
   sublogs(): number[] {
-    return visibleLogs(this.#parts.journal.sublogs());
+    return this.#parts.logs.source.numbers();
+  }
+
+  /**
+   * Yields the entries that all logs have at the time of the call, in one pass over the disk. The entries of each log come
+   * in order, but those of different logs are mixed. Use this to recover many logs: their entries lie interleaved on the
+   * disk, so reading one log after the other takes a request to the disk for nearly every append.
+   * @example for await (const { sublog, index, bytes } of log.readAll()) console.log(sublog, index, bytes);
+   * @throws RANGE_GONE if an entry is dropped before its turn, or cut after it; CORRUPT, ENTRIES_LOST, IO_ERROR,
+   * BAD_OPTION, CLOSED.
+   */
+  readAll(options: LostOptions = {}): AsyncGenerator<SublogEntry, void, undefined> {
+    return readAll(this.#parts.logs, options);
+  }
+
+  /**
+   * Copies all logs, with their snapshots and values, into `directory`, which must be absent or empty. Appends go on
+   * meanwhile. The copy shows one moment, and has every change that was acknowledged before this call. The call resolves
+   * when the copy is durable and has been read back. To restore it, open it, or move it to the place of the original.
+   *
+   * The space of dropped entries comes back only when the backup has ended. A copy that was interrupted is no log: `open`
+   * rejects it with NOT_FORMATTED, and a further backup may use its directory.
+   * @example await log.backup('./backups/monday');
+   * @throws NOT_EMPTY, NO_SPACE, READ_ONLY, IO_ERROR, BAD_OPTION; CLOSED if the log is closed before the files are copied;
+   * CORRUPT if entries are damaged, in which case the copy stays and has all other entries.
+   */
+  async backup(directory: string, options: BackupOptions = {}): Promise<void> {
+    const { journal, logs, commit, queue } = this.#parts;
+    if (queue.isClosed) throw commit.refusal ?? closed();
+    journal.holdSegments(true);
+    try {
+      await backUp(logs.source.directory, directory, options, this.#backups.signal);
+    } finally {
+      journal.holdSegments(false);
+    }
   }
 
   /**
@@ -170,7 +224,8 @@ export class DurableLog extends Sublog {
 
   /**
    * Waits until all earlier changes are durable, including those that wait for room. Then ends all iterations of
-   * `follow()`, and unlocks the directory. A snapshot that is not saved yet fails with CLOSED.
+   * `follow()`, unlocks the directory, and frees the log's memory, threads and file descriptors. A snapshot or a backup
+   * that is not finished fails with CLOSED.
    * @example await log.close();
    * @throws JOURNAL_FAILED if a write has failed.
    */
@@ -184,32 +239,47 @@ export class DurableLog extends Sublog {
   }
 
   async #close(): Promise<void> {
-    const { journal, commit, queue } = this.#parts;
+    const { journal, logs, commit, queue } = this.#parts;
+    this.#backups.abort();
     try {
       await new Promise<void>((resolve) =>
         queue.close(() => {
           commit.stop(closed());
-          LastBatch.of(journal).close();
+          logs.reads.close();
           resolve(journal.close());
         }),
       );
     } finally {
-      for (const sublog of this.#sublogs.values()) sublog.wakeReaders();
+      logs.wakeReaders();
     }
   }
 }
 
-/**
- * Creates the parents of `directory` and makes them durable. Existing parents are synced too, because an earlier
- * process may have created them and crashed before syncing them.
- */
-async function makeParents(directory: string): Promise<void> {
-  await mkdir(dirname(directory), { recursive: true, mode: 0o750 });
-  for (let path = await realpath(dirname(directory)); path !== dirname(path); path = dirname(path)) {
-    await syncFolderIfSupported(dirname(path)).catch((error: unknown) => {
-      if (!['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error))) throw error;
-    });
-  }
+/** `journal` is a function, because the journal is opened later. */
+function sourceOf(directory: string, journal: () => Journal, commit: TickCommit): LogSource {
+  return {
+    directory,
+    sublog: (sublog) => journal().sublog(sublog),
+    numbers: () => visibleLogs(journal().sublogs()),
+    extent: (sublog, fromIndex, maxBytes, toIndex) => journal().extent(sublog, fromIndex, maxBytes, toIndex),
+    read: (sublog, fromIndex, maxBytes, memory) => journal().read(sublog, fromIndex, maxBytes, memory),
+    beginPass: () => journal().beginPass(),
+    readPass: (pass, maxBytes) => journal().readPass(pass, maxBytes),
+    isClosed: () => commit.refusal?.code === 'CLOSED',
+    changed: (log, signal) => (commit.refusal === null ? log.readers.wait(signal) : Promise.reject(commit.refusal)),
+  };
+}
+
+const describeDamage = (directory: string, range: DamagedRange): string =>
+  `${directory} has damage in ${describeRange(range)}; ${wayOutOfDamage(directory)}`;
+
+const warned = new Set<string>();
+
+/** Prints a warning once. The library has no logger, and what endangers data must not depend on a call of `stats`. */
+function warn(message: string): void {
+  if (warned.has(message)) return;
+  warned.add(message);
+  process.emitWarning(message, 'ScriptoriumWarning');
 }
 
 async function openOrCreate(options: JournalOptions): Promise<Journal> {

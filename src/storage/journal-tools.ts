@@ -1,11 +1,12 @@
 /**
- * Tools that inspect a journal, repair the journal of a stopped process, and measure the speed of a disk. A repair
- * removes log data only if the caller explicitly passes a "cut": the position at which to cut off the journal.
+ * Tools that inspect a journal, repair the files of a stopped process, and measure the speed of a disk. A repair removes
+ * log data only if the caller explicitly passes a "cut": the position at which to cut off the journal. repair.ts adds
+ * the repairs of a `DurableLog` that opens, but has damaged entries.
  */
 
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
-import { ScriptoriumError } from '../base/errors.ts';
+import type { ScriptoriumError } from '../base/errors.ts';
 import { toScriptoriumError, translateErrorsAsync } from './journal-errors.ts';
 import type {
   DamagedRange,
@@ -15,7 +16,6 @@ import type {
   JournalIdentity,
   RecoveryReport,
 } from './journal-types.ts';
-import { DURABLE_LOG_OWNER } from './journal-types.ts';
 import { afterLateWrites } from './late-writes.ts';
 import { asUserSees, isHidden, snapshotSublog, storedSnapshot, visibleLogs } from './log-snapshots.ts';
 import { makeScratchDirectory } from './scratch-directory.ts';
@@ -34,6 +34,8 @@ export interface InspectReport {
   readonly report: RecoveryReport;
   /** Log entries that the disk cannot read back. The list is empty if the directory cannot be opened. */
   readonly damage: readonly DamagedRange[];
+  /** Entries of a `DurableLog` that a repair has marked as lost. */
+  readonly lost: readonly DamagedRange[];
   /**
    * Whether the directory can be opened:
    * - `clean`: it can.
@@ -90,7 +92,12 @@ function toCut({ keeps, loses, ...place }: Cut): Cut {
 }
 
 function toReport({ failure, ...native }: NativeInspection): InspectReport {
-  const found = { ...native, logs: toLogs(native.logs), damage: native.damage.map(asUserSees) };
+  const found = {
+    ...native,
+    logs: toLogs(native.logs),
+    damage: native.damage.map(asUserSees),
+    lost: native.lost.map(asUserSees),
+  };
   if (failure === null) return { ...found, verdict: found.report.tail, failure: null };
   const { file, offset } = failure;
   const error = toScriptoriumError(failure) as ScriptoriumError;
@@ -102,21 +109,16 @@ function toReport({ failure, ...native }: NativeInspection): InspectReport {
 
 export type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 
-/** What a repair would do to a directory. */
-export interface RepairPlan extends InspectReport {
+/** What a repair would do to the files of a directory. */
+export interface FileRepairs extends InspectReport {
   /** Segment files in which one of the two copies of the header is damaged. A repair restores it from the other. */
   readonly headers: readonly string[];
   /** Where to cut off the log so that the directory can be opened. Null if a cut is not needed or would not help. */
   readonly cut: Cut | null;
 }
 
-/**
- * Plans the repair of a damaged directory, and reports which data the repair would lose. Writes nothing.
- * @example const { cut } = await planRepair('./orders');
- * @throws BAD_OPTION, NOT_FORMATTED; OVERLOADED as for `inspectDirectory`. Damage is reported in the plan's `failure`
- * and is not thrown.
- */
-export function planRepair(directory: string): Promise<RepairPlan> {
+/** Plans the repair of a directory's files, and reports which data the repair would lose. Writes nothing. */
+export function planFileRepairs(directory: string): Promise<FileRepairs> {
   return translateErrorsAsync(async () => {
     const { headers, cut, ...found } = await addon().planRepair(directory);
     return { ...toReport(found), headers, cut: cut && toCut(cut) };
@@ -124,25 +126,10 @@ export function planRepair(directory: string): Promise<RepairPlan> {
 }
 
 /**
- * Restores damaged segment headers. If `cut` is not null, also removes the log data after the cut. That data may
- * include acknowledged entries, so first check `cut.loses` in the result of `planRepair`. The removed data is kept in
- * files named `….log.corrupt`.
- * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).cut);
- * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR; WRONG_IDENTITY for a cut in the directory of a
- * scribe.
+ * Restores damaged segment headers. If `cut` is not null, also removes the data after the cut, even from a scribe's
+ * journal. Call it only after an operator has approved the plan.
  */
-export async function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
-  const owner = cut === null ? undefined : (await inspectDirectory(directory, 1)).identity?.scribeId;
-  if (owner === undefined || owner === DURABLE_LOG_OWNER) return await repairAnyDirectory(directory, cut);
-  throw new ScriptoriumError(
-    'WRONG_IDENTITY',
-    `${directory} belongs to scribe ${owner}, which must not vote after losing entries; nothing was cut. ` +
-      'If the other scribes serve without it, replace its disk. Otherwise run `scriptorium repair`',
-  );
-}
-
-/** Like `repairDirectory`, but also cuts a scribe's log. Call it only after an operator has approved the plan. */
-export function repairAnyDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
+export function repairFiles(directory: string, cut: CutPlace | null): Promise<Repaired> {
   return translateErrorsAsync(() => afterLateWrites(() => addon().repair(directory, cut)));
 }
 

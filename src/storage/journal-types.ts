@@ -127,11 +127,15 @@ export interface DurableLogOptions extends WriteOptions {
    */
   readonly allowBuffered?: boolean;
   /**
-   * Bytes per second that the background check for damage may read: up to 1 GiB, or 0 for no check.
+   * Bytes per second that the background check for damage may read from the disk: up to 1 GiB, or 0 for no check. The
+   * first pass after `open` runs at this rate, and each later pass is spread over six hours.
    * @defaultValue 4 MiB per second
    */
   readonly scrubBytesPerSecond?: number;
-  /** Called once for each damaged batch that a read or the background check finds. */
+  /**
+   * Called once for each damaged batch that `open`, a read or the background check finds.
+   * @defaultValue `open` rejects with CORRUPT, and damage that is found later causes a warning of the process
+   */
   readonly onDamage?: (range: DamagedRange) => void;
   /**
    * Called with an error when there is no room for another segment file, and with null when there is room again. The

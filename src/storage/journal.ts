@@ -14,8 +14,10 @@ import {
   addon,
   type BatchLocation,
   type BlockLimits,
+  type Extent,
   type NativeJournal,
   type NativeLink,
+  type Pass,
   RUNTIME,
 } from '../base/addon/addon.ts';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -129,9 +131,9 @@ export class Journal {
   }
 
   /**
-   * Fills in the checksums of the encoded batches in the first `length` bytes of `batches`, and appends those batches.
-   * Returns the write sequence number of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE,
-   * JOURNAL_FAILED or CLOSED. After OVERLOADED or NO_SPACE, no batch was appended.
+   * Fills in the checksums of the encoded batches in the first `length` bytes of `batches`, and appends those batches
+   * atomically. Returns the write sequence number of the last batch. Throws BAD_OPTION, BAD_BATCH, TOO_LARGE above about
+   * 8 MiB, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   finishAndAppend(batches: Uint8Array, length = batches.length): number {
     return this.#written(translateErrors(() => this.#native.finishAndAppend(batches, length)));
@@ -245,11 +247,21 @@ export class Journal {
   }
 
   /**
-   * Like `read`, but backwards: the result ends with the batch that holds `lastIndex`, and begins with as many earlier
-   * batches as fit in `maxBytes`.
+   * Returns which batches a read of at most `maxBytes` would return, without reading them. They go from the batch that
+   * holds `fromIndex` towards the batch that holds `toIndex`, which may be the lower index. Throws as `read` rejects.
    */
-  readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array> {
-    return translateErrorsAsync(() => this.#native.readThrough(sublog, lastIndex, maxBytes));
+  extent(sublog: number, fromIndex: number, maxBytes: number, toIndex: number): Extent {
+    return translateErrors(() => this.#native.extent(sublog, fromIndex, maxBytes, toIndex));
+  }
+
+  /** Begins a pass over the batches that the logs of a `DurableLog` have now, in their order on the disk. */
+  beginPass(): Pass {
+    return translateErrors(() => this.#native.beginPass());
+  }
+
+  /** Reads the next batches of a pass, from about `maxBytes` of the disk. The result is empty at the end of the pass. */
+  readPass(pass: Pass, maxBytes: number): Promise<Uint8Array> {
+    return translateErrorsAsync(() => this.#native.readPass(pass, maxBytes));
   }
 
   /** Like `read`, but the headers of the batches say 0 again, as they did before `append` stamped them. */
@@ -310,6 +322,19 @@ export class Journal {
    */
   repair(batch: Uint8Array, stamp?: number): number {
     return this.#written(translateErrors(() => this.#native.repair(batch, stamp)));
+  }
+
+  /**
+   * Gives up the entries of the damaged batch that begins at `firstIndex`, by replacing the batch with a no-op. Throws
+   * BAD_OPTION unless the journal knows of that damage. Also throws OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
+   */
+  markLost(sublog: number, firstIndex: number): number {
+    return this.#written(translateErrors(() => this.#native.markLost(sublog, firstIndex)));
+  }
+
+  /** Adds or removes a hold. While there is one, no segment file is deleted or reused, so that it can be copied. */
+  holdSegments(isHeld: boolean): void {
+    this.#native.holdSegments(isHeld);
   }
 
   /**

@@ -7,15 +7,37 @@
  * - `catchUp(index)` resets `isBehind`, and throws RANGE_GONE if a new cut removed the entry `index`.
  */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
-import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
-import { copyOf, unpinned } from '../base/unpinned.ts';
-import { BatchCursor } from '../wire/batch/batch.ts';
-import { LastBatch } from './last-batch.ts';
+import { flattened } from '../base/flattened.ts';
+import { BOOLEAN, checkArgument, FUNCTION, INDEX, integer, optionsCheck, SIGNAL } from '../base/options.ts';
+import { BatchCursor } from '../wire/batch/batch-cursor.ts';
+import { codeOf } from './file-errors.ts';
 import { type StoredSnapshot, snapshotSublog } from './log-snapshots.ts';
 import { CutWatch, type LogState } from './log-state.ts';
+import type { Logs } from './logs.ts';
+
+/** Consecutive entries of one log. */
+export interface EntryRange {
+  /** The number of the log. */
+  readonly sublog: number;
+  /** Present if the range is in a snapshot of this log. `from` and `to` then count stored pieces, not entries. */
+  readonly inSnapshot?: true;
+  /** Index of the first entry. */
+  readonly from: number;
+  /** Index of the last entry. */
+  readonly to: number;
+}
+
+/** What a reader does about entries that a repair has marked as lost. */
+export interface LostOptions {
+  /**
+   * Called for lost entries at their turn, after which the iteration goes on. Without this function, the iteration throws
+   * ENTRIES_LOST there. Damage that no repair has marked always throws CORRUPT.
+   */
+  readonly onLost?: (range: EntryRange) => void;
+}
 
 /** Options of `read`. */
-export interface ReadOptions {
+export interface ReadOptions extends LostOptions {
   /**
    * Index of the first entry that is wanted.
    * @defaultValue `firstIndex`; with `reverse`, `lastIndex`
@@ -33,19 +55,37 @@ export interface ReadOptions {
   readonly reverse?: boolean;
 }
 
+/** Options of `follow`. */
+export interface FollowOptions extends LostOptions {
+  /**
+   * Index of the first entry that is wanted.
+   * @defaultValue `firstIndex`
+   */
+  readonly from?: number;
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal;
+}
+
 /** What `read` and `follow` yield. */
 export interface LogEntry {
   /** The entry's place in its log, from 1. */
   readonly index: number;
   /** The entry's bytes. You may keep them: they hold at most 8 KiB of memory, or four times their size. */
-  readonly bytes: Uint8Array;
+  readonly bytes: Buffer;
+}
+
+/** What `readAll` yields. */
+export interface SublogEntry extends LogEntry {
+  /** The number of the entry's log. */
+  readonly sublog: number;
 }
 
 /**
  * A snapshot that `saveSnapshot` has stored. Iterate over it to get its pieces, each verified against its checksum. The
- * iteration throws RANGE_GONE if a newer snapshot has replaced this one. It can also throw CORRUPT, IO_ERROR or CLOSED.
+ * iteration throws RANGE_GONE if a newer snapshot has replaced this one. It can also throw CORRUPT, ENTRIES_LOST,
+ * IO_ERROR or CLOSED.
  */
-export interface LogSnapshot extends AsyncIterable<Uint8Array> {
+export interface LogSnapshot extends AsyncIterable<Buffer> {
   /**
    * Index of the last entry that the snapshot covers. Continue with `read({ from: index + 1 })`. That call throws
    * RANGE_GONE if a newer snapshot has since replaced the entry at `index + 1`.
@@ -53,67 +93,97 @@ export interface LogSnapshot extends AsyncIterable<Uint8Array> {
   readonly index: number;
   /** Total size of all pieces in bytes. */
   readonly byteLength: number;
+  /**
+   * Iterates over the pieces, like the snapshot itself, but can go on after pieces that a repair has marked as lost.
+   * @example for await (const piece of log.snapshot?.read({ onLost: console.warn }) ?? []) console.log(piece);
+   */
+  read(options?: LostOptions): AsyncGenerator<Buffer, void, undefined>;
 }
 
-/** Lets `follow` wait at the end of the log. `changed` resolves when the log changes, and `isStopped` ends the loop. */
-interface Following {
-  isStopped(): boolean;
-  changed(): Promise<void>;
-}
+type Entries<Entry = LogEntry> = AsyncGenerator<Entry, void, undefined>;
+/** The entries of one chunk of batches. */
+type Group<Entry = LogEntry> = Generator<Entry, void, undefined>;
 
-const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer(1), reverse: BOOLEAN });
+const checkLostOptions = optionsCheck<LostOptions>({ onLost: FUNCTION });
+const checkReadOptions = optionsCheck<ReadOptions>({
+  from: INDEX,
+  limit: integer(1),
+  reverse: BOOLEAN,
+  onLost: FUNCTION,
+});
+const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL, onLost: FUNCTION });
 const ANY_INDEX = integer(0);
 
-/**
- * A reader fetches a log in chunks. The first chunk is small, so that reading one entry is fast. Each further chunk is
- * twice as large, up to the maximum, so that reading a whole log is fast too.
- */
-const FIRST_CHUNK_BYTES = 64 * 1024;
-const MAX_CHUNK_BYTES = 1024 * 1024;
-const grown = (chunkBytes: number): number => Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
-
-/**
- * Reads up to about `maxBytes` of batches, beginning with the batch that holds the entry `index`. If the read fails and
- * there is a new cut, the cut may be the cause. The function then returns an empty cursor instead of throwing, so that
- * the caller handles the cut and retries.
- */
-async function readChunk(log: LogState, cuts: CutWatch, index: number, maxBytes: number): Promise<BatchCursor> {
-  try {
-    return new BatchCursor(await log.source.read(log.sublog, index, maxBytes));
-  } catch (error) {
-    if (!cuts.isBehind) throw error;
-    return new BatchCursor(new Uint8Array(0));
-  }
+/** Names a range of entries in a message. */
+export function describeRange({ sublog, inSnapshot, from, to }: EntryRange): string {
+  const [one, many] = inSnapshot ? ['piece', 'pieces'] : ['entry', 'entries'];
+  const numbers = from === to ? `${one} ${from}` : `${many} ${from} to ${to}`;
+  return `${numbers} of ${inSnapshot ? 'the snapshot of ' : ''}log ${sublog}`;
 }
 
-/** Yields the entries `from` to `to`. With `following`, waits at the end of the log for further entries. */
-export async function* readForwards(
+/** Returns what a user can do about damage in the directory of a `DurableLog`. */
+export const wayOutOfDamage = (directory: string): string =>
+  `restore a backup, or see what a repair would lose with \`planRepair\` or \`scriptorium repair --dir ${directory}\``;
+
+/** Adds the remedy to an error about damage. */
+function explained({ source }: Logs, cause: unknown): unknown {
+  if (!isScriptoriumError(cause) || cause.code !== 'CORRUPT') return cause;
+  return new ScriptoriumError('CORRUPT', `${cause.message}; ${wayOutOfDamage(source.directory)}`, { cause });
+}
+
+function reportLost(range: EntryRange, { onLost }: LostOptions): void {
+  if (onLost === undefined) {
+    const remedy = 'read with the option `onLost` to go on behind that';
+    throw new ScriptoriumError('ENTRIES_LOST', `a repair has marked ${describeRange(range)} as lost; ${remedy}`);
+  }
+  onLost(range);
+}
+
+/** Yields the entries `from` to `to`. If `to` is infinite, waits at the end of the log for further entries. */
+async function* readForwards(
+  logs: Logs,
   log: LogState,
   cuts: CutWatch,
-  from: number,
   to: number,
-  following?: Following,
-): AsyncGenerator<LogEntry, void, undefined> {
-  let next = from;
+  options: FollowOptions & { from: number },
+): Entries<Group> {
+  const { source, reads } = logs;
+  const { sublog } = log;
+  const { signal } = options;
+  const isFollowing = to === Number.POSITIVE_INFINITY;
+  const isStopped = (): boolean => isFollowing && (signal?.aborted === true || source.isClosed());
+  let next = options.from;
   let last = to;
-  let chunkBytes = FIRST_CHUNK_BYTES;
-  while (next <= last && !following?.isStopped()) {
+  let refreshedAt = 0;
+  function* entriesOf(cursor: BatchCursor, end: number): Group {
+    while (cursor.next() && cursor.index <= end && !cuts.isBehind && !isStopped()) {
+      if (cursor.index < next) continue;
+      next = (cursor.isLost ? Math.min(cursor.lastInBatch, end) : cursor.index) + 1;
+      if (cursor.isLost) reportLost({ sublog, from: cursor.index, to: next - 1 }, options);
+      else yield { index: cursor.index, bytes: cursor.keep() };
+    }
+  }
+  while (next <= last && !isStopped()) {
     if (cuts.isBehind) {
       // Throws if a cut has removed `next - 1`, the entry yielded last. `kept` is the highest index that survived.
       const kept = cuts.catchUp(next - 1);
-      if (following === undefined) last = Math.min(last, kept);
-    } else if (following !== undefined && next > log.lastIndex) {
-      await following.changed();
-    } else {
-      const cursor = await readChunk(log, cuts, next, chunkBytes);
-      chunkBytes = grown(chunkBytes);
-      for (let bytes = cursor.next(); bytes !== null && !cuts.isBehind; bytes = cursor.next()) {
-        if (cursor.index < next) continue;
-        if (cursor.index > last || following?.isStopped()) return;
-        // The journal can return a new entry shortly before `log.lastIndex` is raised to it. Do not yield it yet.
-        if (cursor.index > log.lastIndex) break;
-        yield { index: cursor.index, bytes: unpinned(bytes) };
-        next = cursor.index + 1;
+      if (!isFollowing) last = Math.min(last, kept);
+    } else if (next > log.lastIndex) await source.changed(log, signal);
+    else {
+      // The journal can return a new entry shortly before `log.lastIndex` is raised to it. Do not yield it yet.
+      const end = Math.min(last, log.lastIndex);
+      try {
+        for await (const chunk of reads.chunksOf(sublog, next, end)) {
+          yield entriesOf(new BatchCursor(chunk), end);
+          if (cuts.isBehind || isStopped()) break;
+        }
+      } catch (error) {
+        // A cut or a close may be the cause. The next round handles both.
+        if (isScriptoriumError(error) && (cuts.isBehind || isStopped())) continue;
+        const mayHaveMoved = isFollowing && source.refresh !== undefined && codeOf(error) === 'RANGE_GONE';
+        if (!mayHaveMoved || refreshedAt === next) throw explained(logs, error);
+        refreshedAt = next;
+        await source.refresh?.();
       }
     }
   }
@@ -121,47 +191,104 @@ export async function* readForwards(
 
 /** Yields the entries from `from` down to `to`. Throws RANGE_GONE if a cut removes entry `from` during the read. */
 async function* readBackwards(
-  log: LogState,
+  logs: Logs,
+  { sublog }: LogState,
   cuts: CutWatch,
-  from: number,
   to: number,
-): AsyncGenerator<LogEntry, void, undefined> {
-  for (let next = from, chunkBytes = FIRST_CHUNK_BYTES; next >= to; chunkBytes = grown(chunkBytes)) {
-    const batches = log.source.readThrough(log.sublog, next, chunkBytes).finally(() => cuts.catchUp(from));
-    const cursor = new BatchCursor(await batches);
-    const entries: Uint8Array[] = [];
-    for (let bytes = cursor.next(); bytes !== null && cursor.index <= next; bytes = cursor.next()) {
-      if (cursor.index >= to) entries.push(bytes);
+  options: LostOptions & { from: number },
+): Entries {
+  const { from } = options;
+  if (from < to) return;
+  let next = from;
+  try {
+    for await (const chunk of logs.reads.chunksOf(sublog, from, to)) {
+      const found: (LogEntry | EntryRange)[] = [];
+      const last = next;
+      for (let cursor = new BatchCursor(chunk), first = to; cursor.next() && cursor.index <= last; ) {
+        const { index, isLost, lastInBatch } = cursor;
+        if (index < first) continue;
+        first = (isLost ? lastInBatch : index) + 1;
+        next = Math.min(next, index - 1);
+        found.push(isLost ? { sublog, from: index, to: Math.min(lastInBatch, last) } : { index, bytes: cursor.keep() });
+      }
+      for (const entry of found.reverse()) {
+        cuts.catchUp(from);
+        if ('bytes' in entry) yield entry;
+        else reportLost(entry, options);
+      }
     }
-    for (const bytes of entries.reverse()) {
-      cuts.catchUp(from);
-      yield { index: next--, bytes: unpinned(bytes) };
-    }
+  } catch (error) {
+    cuts.catchUp(from); // A cut may be the cause.
+    throw explained(logs, error);
   }
 }
 
-async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredSnapshot): AsyncGenerator<Uint8Array> {
-  const explain = (cause: unknown): never => {
-    if (!isScriptoriumError(cause)) throw cause;
+/** Yields the pieces of a snapshot, which are entries of a hidden log. */
+async function* readPieces(logs: Logs, log: LogState, stored: StoredSnapshot, options: LostOptions): Entries<Buffer> {
+  const { sublog } = log;
+  const { firstPiece, lastPiece } = stored;
+  if (lastPiece < firstPiece) return;
+  try {
+    for await (const chunk of logs.reads.chunksOf(snapshotSublog(sublog), firstPiece, lastPiece))
+      for (let cursor = new BatchCursor(chunk), next = firstPiece; cursor.next(); ) {
+        if (!cursor.isLost) yield cursor.keep();
+        else if (cursor.index >= next) {
+          next = cursor.lastInBatch + 1;
+          reportLost({ sublog, inSnapshot: true, from: cursor.index, to: cursor.lastInBatch }, options);
+        }
+      }
+  } catch (error) {
+    const cause = explained(logs, error);
+    if (!isScriptoriumError(cause) || cause.code === 'ENTRIES_LOST') throw cause;
     const why = log.snapshot?.firstPiece === firstPiece ? cause.message : 'a newer snapshot has replaced it';
-    throw new ScriptoriumError(cause.code, `the snapshot of log ${log.sublog} cannot be read: ${why}`, { cause });
-  };
-  for (let next = firstPiece; next <= lastPiece; ) {
-    // The pieces of all snapshots of this log are entries of one sublog. Read only one batch at a time: a larger read
-    // could reach into a newer, unfinished snapshot, whose pieces may be dropped at any time.
-    const cursor = new BatchCursor(await log.source.read(snapshotSublog(log.sublog), next, 0).catch(explain));
-    for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) yield unpinned(bytes);
-    next = cursor.index + 1;
+    throw new ScriptoriumError(cause.code, `the snapshot of log ${sublog} cannot be read: ${why}`, { cause });
   }
+}
+
+/** Implements `readAll` for a `DurableLog` and a `ReadOnlyLog`. */
+export function readAll(logs: Logs, options: LostOptions): Entries<SublogEntry> {
+  checkLostOptions(options);
+  const places = new Map(
+    logs.source.numbers().map((sublog) => {
+      const log = logs.stateOf(sublog);
+      return [sublog, { cuts: new CutWatch(log), next: log.firstIndex, last: log.lastIndex }];
+    }),
+  );
+  const dropped = (sublog: number, index: number): ScriptoriumError =>
+    new ScriptoriumError('RANGE_GONE', `entry ${index} of log ${sublog} was dropped during the read`);
+  function* entriesOf(cursor: BatchCursor): Group<SublogEntry> {
+    while (cursor.next()) {
+      const { sublog, index } = cursor;
+      const place = places.get(sublog);
+      if (place?.cuts.isBehind) place.last = Math.min(place.last, place.cuts.catchUp(place.next - 1));
+      if (place === undefined || index < place.next || place.next > place.last) continue;
+      if (index > place.next) throw dropped(sublog, place.next);
+      place.next = (cursor.isLost ? Math.min(cursor.lastInBatch, place.last) : index) + 1;
+      if (cursor.isLost) reportLost({ sublog, from: index, to: place.next - 1 }, options);
+      else yield { sublog, index, bytes: cursor.keep() };
+    }
+  }
+  async function* groups(): Entries<Group<SublogEntry>> {
+    try {
+      for await (const chunk of logs.reads.chunksOfAll()) yield entriesOf(new BatchCursor(chunk));
+    } catch (error) {
+      throw explained(logs, error);
+    }
+    for (const [sublog, { cuts, next, last }] of places)
+      if (next <= Math.min(last, cuts.catchUp(next - 1))) throw dropped(sublog, next);
+  }
+  return flattened(groups());
 }
 
 /** The methods that read one log. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
 export class LogReader {
+  readonly #logs: Logs;
   readonly #log: LogState;
 
   /** @internal */
-  constructor(log: LogState) {
-    this.#log = log;
+  constructor(logs: Logs, sublog: number) {
+    this.#logs = logs;
+    this.#log = logs.stateOf(sublog);
   }
 
   /** Index of the oldest entry. In an empty log, the index that the next entry will get. */
@@ -181,7 +308,7 @@ export class LogReader {
    * A copy of the small value that `setValue` has stored with the log, or null if there is none. A new value is visible
    * once it is durable. Truncations and snapshots do not remove the value.
    */
-  get value(): Uint8Array | null {
+  get value(): Buffer | null {
     return this.#log.value?.length ? Buffer.from(this.#log.value) : null;
   }
 
@@ -190,40 +317,44 @@ export class LogReader {
     const log = this.#log;
     const stored = log.snapshot;
     if (stored === null) return null;
-    return {
-      index: log.firstIndex - 1,
-      byteLength: stored.bytes,
-      [Symbol.asyncIterator]: () => readPieces(log, stored),
+    const read = (options: LostOptions = {}): Entries<Buffer> => {
+      checkLostOptions(options);
+      return readPieces(this.#logs, log, stored, options);
     };
+    return { index: log.firstIndex - 1, byteLength: stored.bytes, read, [Symbol.asyncIterator]: () => read() };
   }
 
   /**
-   * Resolves with a copy of one entry, or with null if `index` is not between `firstIndex` and `lastIndex`. The log
-   * keeps the last batch that this method has read, so getting a neighbouring entry needs no further read.
+   * Resolves with a copy of one entry, or with null if `index` is not between `firstIndex` and `lastIndex`. The call
+   * reads at most 16 KiB of other entries from the disk, and keeps them for the next call. Concurrent calls read
+   * concurrently.
    * @example const newest = await log.get(log.lastIndex);
-   * @throws RANGE_GONE if the entry is dropped and its segment freed during the read; CORRUPT, IO_ERROR, BAD_OPTION,
-   * CLOSED.
+   * @throws CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED; RANGE_GONE in a read-only log, if the writer has dropped
+   * or moved the entry.
    */
-  async get(index: number): Promise<Uint8Array | null> {
+  async get(index: number): Promise<Buffer | null> {
     checkArgument('index', index, ANY_INDEX);
     const log = this.#log;
     if (index < log.firstIndex || index > log.lastIndex) return null;
     const cuts = new CutWatch(log);
-    const bytes = await LastBatch.of(log.source)
-      .entry(log, index)
-      .catch((error: unknown) => {
-        if (cuts.isBehind) return null; // The cut may be the cause.
-        throw error;
-      });
-    if (cuts.catchUp(0) < index) return null;
-    return bytes === null ? this.get(index) : copyOf(bytes);
+    let bytes: Buffer | null = null;
+    try {
+      bytes = await this.#logs.reads.entryOf(log, index);
+    } catch (error) {
+      if (index < log.firstIndex) return null;
+      if (!cuts.isBehind) throw explained(this.#logs, error);
+    }
+    if (cuts.isBehind) return cuts.catchUp(0) < index ? null : (bytes ?? this.get(index));
+    if (bytes === null) reportLost({ sublog: log.sublog, from: index, to: index }, {});
+    return bytes;
   }
 
   /**
-   * Yields the entries that the log has at the time of the call, in order or in reverse.
+   * Yields the entries that the log has at the time of the call, in order or in reverse. A long read stays up to 4 MiB
+   * ahead of its caller.
    * @example for await (const { index, bytes } of log.read({ reverse: true, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an entry that was already yielded
-   * (the error then has `nextIndex`); CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
+   * (the error then has `nextIndex`); CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkReadOptions(options);
@@ -234,8 +365,27 @@ export class LogReader {
       limit = Number.POSITIVE_INFINITY,
       from = reverse ? Number.POSITIVE_INFINITY : firstIndex,
     } = options;
-    if (!reverse) return readForwards(log, new CutWatch(log), from, Math.min(lastIndex, from + limit - 1));
+    const cuts = new CutWatch(log);
+    if (!reverse)
+      return flattened(
+        readForwards(this.#logs, log, cuts, Math.min(lastIndex, from + limit - 1), { ...options, from }),
+      );
     const newest = Math.min(from, lastIndex);
-    return readBackwards(log, new CutWatch(log), newest, Math.max(Math.min(from, firstIndex), newest - limit + 1));
+    const oldest = Math.max(Math.min(from, firstIndex), newest - limit + 1);
+    return readBackwards(this.#logs, log, cuts, oldest, { ...options, from: newest });
+  }
+
+  /**
+   * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed. A read-only log
+   * looks for new entries at most 100 ms apart, and keeps the process alive meanwhile.
+   * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
+   * @throws RANGE_GONE if the entry to yield next was dropped. RANGE_GONE with `nextIndex` if `truncateSuffix` removed
+   * an entry that the iteration has already passed. CORRUPT, ENTRIES_LOST, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
+   */
+  follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
+    checkFollowOptions(options);
+    const log = this.#log;
+    const { from = log.firstIndex } = options;
+    return flattened(readForwards(this.#logs, log, new CutWatch(log), Number.POSITIVE_INFINITY, { ...options, from }));
   }
 }

@@ -18,8 +18,8 @@ import { type Change, type DamagedRange, type SublogState, TERM } from './journa
 
 /** Must equal `kFirstSnapshotSublog` in native/journal/journal.h. */
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
-/** A snapshot is written in batches of about this size, so that appends to other logs never wait long behind it. */
-const BATCH_BYTES = 256 * 1024;
+/** A snapshot is written in parts of about this size, so that appends to other logs never wait long behind it. */
+const PART_BYTES = 256 * 1024;
 /** Size of a hidden log's value: u8 version, u64 index of the last piece in the hidden log, u64 bytes of all pieces. */
 const VALUE_BYTES = 17;
 const VERSION = 1;
@@ -80,8 +80,8 @@ export function dropUnfinished(hidden: number, state: SublogState): Change | nul
 
 /**
  * Appends `pieces` to the hidden log, beginning at the index `firstPiece`, and resolves when all are durable.
- * @param write Appends one batch, and resolves when it is durable. It must copy the batch before it returns, because
- *   the next batch is filled in the same buffer while this one is being written.
+ * @param write Appends some batches, and resolves when they are durable. It must copy them before it returns, because
+ *   the next batches are filled in the same buffer while these are being written.
  */
 export async function writePieces(
   hidden: number,
@@ -110,7 +110,7 @@ export async function writePieces(
       lastPiece += 1;
       if (stage.byteLength === 0) stage.begin(hidden, TERM, lastPiece);
       stage.add(piece.length > MAX_ENTRY_BYTES ? piece.subarray(at, at + MAX_ENTRY_BYTES) : piece);
-      if (stage.byteLength >= BATCH_BYTES) await writeStage();
+      if (stage.byteLength >= PART_BYTES) await writeStage();
     }
   }
   if (stage.byteLength > 0) await writeStage();

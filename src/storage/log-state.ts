@@ -3,12 +3,33 @@
  * lets readers detect cuts. A cut is a call of `truncateSuffix`, which removes the newest entries.
  */
 import { ScriptoriumError } from '../base/errors.ts';
-import type { Journal, SublogState } from './journal.ts';
+import type { SublogState } from './journal-types.ts';
 import { type StoredSnapshot, snapshotSublog, storedSnapshot } from './log-snapshots.ts';
 
-/** Where a log is read from: an open journal, or a read-only view of a journal's directory. */
-export interface LogSource extends Pick<Journal, 'read' | 'readThrough'> {
-  sublog(sublog: number): Pick<SublogState, 'logStart' | 'tail' | 'value'>;
+/** Returns what a journal knows about one of its logs. */
+export type StateOf = (sublog: number) => Pick<SublogState, 'logStart' | 'tail' | 'value'>;
+
+/** Readers that wait for a log to change. */
+class WaitingReaders {
+  readonly #wakers = new Set<() => void>();
+
+  /** Resolves when the log changes or `signal` is aborted. The caller must check which of the two happened. */
+  wait(signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        this.#wakers.delete(wake);
+        signal?.removeEventListener('abort', wake);
+        resolve();
+      };
+      this.#wakers.add(wake);
+      signal?.addEventListener('abort', wake);
+    });
+  }
+
+  wake(): void {
+    if (this.#wakers.size === 0) return;
+    for (const wake of [...this.#wakers]) wake();
+  }
 }
 
 /**
@@ -22,27 +43,34 @@ interface TailCut {
 }
 
 export class LogState {
-  readonly source: LogSource;
   readonly sublog: number;
-  firstIndex: number;
+  readonly readers = new WaitingReaders();
+  firstIndex = 1;
   /** Index of the last durable entry. */
-  lastIndex: number;
-  value: Uint8Array | null;
+  lastIndex = 0;
+  value: Uint8Array | null = null;
   newestCut: TailCut = { from: 0, next: null };
-  /** Undefined until it is first read from `source`. Null if the log has no snapshot. */
+  readonly #storedStateOf: StateOf;
+  /** Undefined until it is first read from the journal. Null if the log has no snapshot. */
   #snapshot: StoredSnapshot | null | undefined;
 
-  constructor(source: LogSource, sublog: number) {
-    const { logStart, tail, value = null } = source.sublog(sublog);
-    this.source = source;
+  constructor(storedStateOf: StateOf, sublog: number) {
+    this.#storedStateOf = storedStateOf;
     this.sublog = sublog;
+    this.load();
+  }
+
+  /** Takes over what the journal knows about the log. */
+  load(): void {
+    const { logStart, tail, value = null } = this.#storedStateOf(this.sublog);
     this.firstIndex = logStart.index + 1;
     this.lastIndex = tail.index;
     this.value = value;
+    this.#snapshot = undefined;
   }
 
   get snapshot(): StoredSnapshot | null {
-    if (this.#snapshot === undefined) this.#snapshot = storedSnapshot(this.source.sublog(snapshotSublog(this.sublog)));
+    if (this.#snapshot === undefined) this.#snapshot = storedSnapshot(this.#storedStateOf(snapshotSublog(this.sublog)));
     return this.#snapshot;
   }
 

@@ -1,55 +1,33 @@
-/** A read-only view of a directory's logs at one moment. Another process may keep writing to the directory. */
-import { resolve } from 'node:path';
-import { addon, type NativeView } from '../base/addon/addon.ts';
+/** A read-only view of a directory's logs. Another process may keep writing to the directory. */
 import { checkArgument } from '../base/options.ts';
-import { translateErrorsAsync } from './journal-errors.ts';
-import { DURABLE_LOG_OWNER, type SublogState } from './journal-types.ts';
-import { LastBatch } from './last-batch.ts';
-import { LogReader } from './log-reader.ts';
-import { LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
-import { type LogSource, LogState } from './log-state.ts';
-
-const UNUSED = { logStart: { index: 0, term: 0 }, tail: { index: 0, term: 0 } };
+import type { JournalView } from './journal-view.ts';
+import { LogReader, type LostOptions, readAll, type SublogEntry } from './log-reader.ts';
+import { LOG_NUMBER } from './log-snapshots.ts';
 
 /**
- * The result of `DurableLog.openReadOnly`. It shows log 0 of a directory as it was when the directory was opened, and
- * `sublog` shows the other logs. To see newer entries, open the directory again.
+ * The result of `DurableLog.openReadOnly`. It shows log 0 of a directory, and `sublog` shows the other logs. All logs
+ * are shown as they were at one moment, which moves on only with `refresh`, or while an iteration of `follow` waits.
  *
  * The writer does not know about this reader. So a read fails with RANGE_GONE if the writer has since dropped or moved
- * the entries, and freed their segment file.
+ * the entries, and freed their segment file. `refresh` finds the entries that were only moved.
  */
 export class ReadOnlyLog extends LogReader {
-  readonly #view: NativeView;
-  readonly #source: LogSource;
-  readonly #numbers: readonly number[];
-
-  private constructor(view: NativeView, states: ReadonlyMap<number, SublogState>) {
-    const source: LogSource = {
-      sublog: (sublog) => states.get(sublog) ?? UNUSED,
-      read: (sublog, index, maxBytes) => translateErrorsAsync(() => view.read(sublog, index, maxBytes, false)),
-      readThrough: (sublog, index, maxBytes) => translateErrorsAsync(() => view.read(sublog, index, maxBytes, true)),
-    };
-    super(new LogState(source, 0));
-    this.#view = view;
-    this.#source = source;
-    this.#numbers = [...states.keys()];
-  }
+  readonly #view: JournalView;
 
   /** @internal */
-  static async open(directory: string): Promise<ReadOnlyLog> {
-    const view = new (addon().NativeView)();
-    const { sublogs } = await translateErrorsAsync(() => view.open(resolve(directory), DURABLE_LOG_OWNER));
-    return new ReadOnlyLog(view, new Map(sublogs.map((state) => [state.sublog, state])));
+  constructor(view: JournalView) {
+    super(view.logs, 0);
+    this.#view = view;
   }
 
   /**
-   * Returns the log with this number, as it was when the directory was opened.
+   * Returns the log with this number.
    * @example const first = await log.sublog(7).get(1);
    * @throws BAD_OPTION.
    */
   sublog(number: number): LogReader {
     checkArgument('number', number, LOG_NUMBER);
-    return new LogReader(new LogState(this.#source, number));
+    return new LogReader(this.#view.logs, number);
   }
 
   /**
@@ -57,15 +35,34 @@ export class ReadOnlyLog extends LogReader {
    * @example for (const number of log.sublogs()) console.log(log.sublog(number).lastIndex);
    */
   sublogs(): number[] {
-    return visibleLogs(this.#numbers);
+    return this.#view.numbers();
   }
 
   /**
-   * Frees the memory of this view. Later reads reject with CLOSED.
+   * Yields the entries of all logs in one pass over the disk, as `DurableLog.readAll` does.
+   * @example for await (const { sublog, index } of log.readAll()) console.log(sublog, index);
+   * @throws RANGE_GONE, CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED.
+   */
+  readAll(options: LostOptions = {}): AsyncGenerator<SublogEntry, void, undefined> {
+    return readAll(this.#view.logs, options);
+  }
+
+  /**
+   * Moves all logs on to the present, so that they have every change that was acknowledged before this call. It reads
+   * only what the writer has written since the last call. If the writer has already freed some of that, the directory
+   * is opened anew, and iterations that are under way fail with RANGE_GONE.
+   * @example await log.refresh();
+   * @throws CORRUPT, UNCERTAIN_TAIL, IO_ERROR, CLOSED; OVERLOADED as for `openReadOnly`.
+   */
+  refresh(): Promise<void> {
+    return this.#view.refresh();
+  }
+
+  /**
+   * Frees the memory of this view, and ends all iterations of `follow()`. Later reads reject with CLOSED.
    * @example await log.close();
    */
   async close(): Promise<void> {
-    LastBatch.of(this.#source).close();
     this.#view.close();
   }
 

@@ -1,5 +1,5 @@
 /**
- * Implements the methods that change one numbered log of a `DurableLog`, and `follow`, which waits for new entries.
+ * Implements the methods that change one numbered log of a `DurableLog`.
  * This file validates each call and passes it to `TickCommit`, the group commit that all logs of the directory share.
  * `ChangeOrder` decides when a call has its turn, and whether it fails because an earlier call was refused.
  * Readers see a new entry only when it is durable, but they see a truncation immediately.
@@ -22,12 +22,12 @@ import {
 } from '../base/options.ts';
 import { assert } from '../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
-import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
+import { BATCH_HEADER_BYTES } from '../wire/batch/envelope.ts';
 import { ChangeOrder, type ChangeQueue, closed, type Exemption } from './change-order.ts';
 import type { Journal } from './journal.ts';
-import { type LogEntry, LogReader, readForwards } from './log-reader.ts';
+import { LogReader } from './log-reader.ts';
 import {
   copyPieces,
   dropThrough,
@@ -37,7 +37,8 @@ import {
   switchTo,
   writePieces,
 } from './log-snapshots.ts';
-import { CutWatch, LogState } from './log-state.ts';
+import { CutWatch, type LogState } from './log-state.ts';
+import type { Logs } from './logs.ts';
 import type { Reclaimer } from './reclaimer.ts';
 import {
   type Appender,
@@ -98,17 +99,6 @@ export interface CapturedState {
   readonly immutable?: boolean;
 }
 
-/** Options of `follow`. */
-export interface FollowOptions {
-  /**
-   * Index of the first entry that is wanted.
-   * @defaultValue `firstIndex`
-   */
-  readonly from?: number;
-  /** Ends the iteration, without an error. */
-  readonly signal?: AbortSignal;
-}
-
 const PIECES = rule(
   'an iterable or a stream of Uint8Arrays, such as [bytes]',
   (value) =>
@@ -120,7 +110,6 @@ const PIECES = rule(
 const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL, value: BYTES });
 const checkValueOptions = optionsCheck<ValueOptions>({ value: BYTES });
 const checkSkipOptions = optionsCheck<SkipOptions>({ skipAhead: BOOLEAN });
-const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
 const CAPTURE = rule(
   'a function that returns your state and its index together, as in saveSnapshot(() => ({ index, pieces }))',
@@ -183,29 +172,6 @@ export class LogCountLimit {
   }
 }
 
-/** Readers that wait for a log to change. */
-class WaitingReaders {
-  readonly #wakers = new Set<() => void>();
-
-  /** Resolves when the log changes or `signal` is aborted. The caller must check which of the two happened. */
-  wait(signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        this.#wakers.delete(wake);
-        signal?.removeEventListener('abort', wake);
-        resolve();
-      };
-      this.#wakers.add(wake);
-      signal?.addEventListener('abort', wake);
-    });
-  }
-
-  wake(): void {
-    if (this.#wakers.size === 0) return;
-    for (const wake of [...this.#wakers]) wake();
-  }
-}
-
 let capturedResolve: Resolve;
 /**
  * A promise executor that leaves `resolve` in `capturedResolve`. All appends share it, because creating a closure for
@@ -236,6 +202,7 @@ function copied(entries: Entries): Entries {
 /** The parts that all logs of one directory share. */
 export interface SharedParts {
   readonly journal: Journal;
+  readonly logs: Logs;
   readonly commit: TickCommit;
   readonly queue: ChangeQueue;
   readonly logLimit: LogCountLimit;
@@ -261,7 +228,6 @@ export class Sublog extends LogReader {
   readonly #order: ChangeOrder;
   readonly #logLimit: LogCountLimit;
   readonly #reclaimer: Reclaimer;
-  readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   /**
    * For each `truncateSuffix` that is not durable yet, oldest first: the highest index that survives this truncation
@@ -278,9 +244,9 @@ export class Sublog extends LogReader {
   #snapshotsSaved = 0;
 
   /** @internal */
-  constructor(sublog: number, { journal, commit, queue, logLimit, reclaimer }: SharedParts) {
-    const log = new LogState(journal, sublog);
-    super(log);
+  constructor(sublog: number, { journal, logs, commit, queue, logLimit, reclaimer }: SharedParts) {
+    super(logs, sublog);
+    const log = logs.stateOf(sublog);
     this.#log = log;
     this.#journal = journal;
     this.#commit = commit;
@@ -297,7 +263,7 @@ export class Sublog extends LogReader {
         const kept = this.#keptByCuts.length === 0 ? index : Math.min(index, this.#keptByCuts[0]!);
         assert(kept < this.#appender.nextIndex, 'an entry that becomes visible was appended and was not cut off');
         if (kept > log.lastIndex) log.lastIndex = kept;
-        this.#readers.wake();
+        log.readers.wake();
       },
       refused: (resolve, error) => this.#order.refuse(resolve, error),
     };
@@ -420,22 +386,6 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed.
-   * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the entry to yield next was dropped. RANGE_GONE with `nextIndex` if `truncateSuffix` removed
-   * an entry that the iteration has already passed. CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
-   */
-  follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
-    checkFollowOptions(options);
-    const { from = this.firstIndex, signal } = options;
-    const commit = this.#commit;
-    return readForwards(this.#log, new CutWatch(this.#log), from, Number.POSITIVE_INFINITY, {
-      isStopped: () => signal?.aborted === true || commit.refusal?.code === 'CLOSED',
-      changed: () => (commit.refusal === null ? this.#readers.wait(signal) : Promise.reject(commit.refusal)),
-    });
-  }
-
-  /**
    * Drops the entries up to and including `index`, and resolves when that is durable. This works on a full disk too.
    * The disk space comes back in the background, in whole segment files.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
@@ -497,7 +447,7 @@ export class Sublog extends LogReader {
     for (let at = kept.length - 2; at >= 0 && kept[at]! >= index; at -= 1) kept[at] = index - 1;
     this.#appender.nextIndex = index;
     if (index < nextIndex) this.#log.cut(index);
-    this.#readers.wake();
+    this.#log.readers.wake();
     return durable;
   }
 
@@ -608,7 +558,7 @@ export class Sublog extends LogReader {
     if (index > log.lastIndex) {
       log.lastIndex = index;
       this.#appender.nextIndex = Math.max(this.#appender.nextIndex, index + 1);
-      this.#readers.wake();
+      this.#log.readers.wake();
     }
     assert(log.lastIndex < this.#appender.nextIndex, 'the next append follows the last visible entry');
     return durable;
@@ -642,9 +592,9 @@ export class Sublog extends LogReader {
     if (this.#order.mustWait(bytes, exemption))
       this.#stageLater(copied(entries), count, bytes, conditions, exemption, resolve);
     else {
-      this.#admit(count, bytes, conditions, exemption);
+      this.#admit(count, conditions, exemption);
       const settle = conditions?.signal === undefined ? resolve : orAborted(resolve, conditions.signal);
-      this.#commit.append(this.#appender, entries, count, bytes, settle, conditions?.attached);
+      this.#commit.append(this.#appender, entries, count, settle, conditions?.attached);
     }
   }
 
@@ -658,14 +608,14 @@ export class Sublog extends LogReader {
   ): void {
     const settle = conditions?.signal === undefined ? resolve : orAborted(resolve, conditions.signal);
     this.#order.wait(bytes, settle, () => {
-      this.#admit(count, bytes, conditions, exemption);
-      this.#commit.append(this.#appender, entries, count, bytes, settle, conditions?.attached);
+      this.#admit(count, conditions, exemption);
+      this.#commit.append(this.#appender, entries, count, settle, conditions?.attached);
     });
   }
 
   /** Throws unless an append whose turn has come may be staged. */
-  #admit(count: number, bytes: number, conditions: Conditions | undefined, exemption: Exemption): void {
-    this.#commit.prepare(bytes, conditions?.attached);
+  #admit(count: number, conditions: Conditions | undefined, exemption: Exemption): void {
+    if (conditions?.attached !== undefined) this.#commit.submit();
     const { nextIndex } = this.#appender;
     const at = conditions?.at ?? nextIndex;
     // An index that is too high may be the result of an earlier refusal, which is then the reason to report.
@@ -683,14 +633,6 @@ export class Sublog extends LogReader {
     if (this.#isCounted) return;
     this.#logLimit.take(this.#log.sublog);
     this.#isCounted = true;
-  }
-
-  /**
-   * Call this when the journal has failed or was closed, to wake the waiting readers.
-   * @internal
-   */
-  wakeReaders(): void {
-    this.#readers.wake();
   }
 }
 

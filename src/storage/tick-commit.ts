@@ -2,7 +2,7 @@
  * Group commit for a `DurableLog`. A native call and a disk write for each append would be slow, so `TickCommit`
  * collects the appends to all logs of a directory. An append goes through three states:
  *
- * 1. Staged: it is copied into a buffer, where consecutive appends to one log form one batch.
+ * 1. Staged: it is copied into a buffer, where consecutive appends to one log form batches (batch-stage.ts).
  * 2. Submitted: the buffer is passed to the journal, at the end of the event loop tick or when it holds 32 KiB.
  * 3. Durable: the journal reports that the submitted buffer is on disk, and the append's promise resolves.
  *
@@ -13,8 +13,6 @@
 
 import { ScriptoriumError } from '../base/errors.ts';
 import { assert } from '../core/assert.ts';
-import { MAX_BATCH_BYTES } from '../core/limits.ts';
-import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
 import type { Change, Journal } from './journal.ts';
 import { TERM } from './journal-types.ts';
@@ -167,16 +165,21 @@ interface Staged {
 }
 
 /**
- * New metadata for a log (see `Sublog.setValue`), to be stored atomically with an append. Such an append needs a batch
- * of its own.
+ * New metadata for a log (see `Sublog.setValue`), to be stored atomically with an append. Such an append is
+ * submitted by itself.
  */
 export interface AttachedValue {
   readonly value: Uint8Array;
   readonly onDurable: () => void;
 }
 
-/** When this many bytes are staged, the disk write starts without waiting for the end of the tick, to cut latency. */
-const SUBMIT_BYTES = 32 * 1024;
+/**
+ * A large tick is submitted in parts, so that the disk writes one part while the callers fill the next. But each part
+ * costs a system call. So a part is as large as what the disk still has to write, within these limits. Many callers that
+ * each wait for their append then settle into two or three groups, which take turns.
+ */
+const MIN_PART_BYTES = 32 * 1024;
+const MAX_PART_BYTES = 128 * 1024;
 
 export class TickCommit {
   readonly #journal: () => Journal;
@@ -184,8 +187,6 @@ export class TickCommit {
   readonly #stage = new BatchStage();
   readonly #pending = new PendingAppends();
   #staged: Staged[] = [];
-  /** Size of the staged batches. */
-  #stagedBytes = 0;
   /** The queue position in `#pending` of the first staged append. */
   #stagedPlace = 0;
   /** The log whose batch is open in `#stage`, or null if nothing is staged. */
@@ -194,8 +195,8 @@ export class TickCommit {
   #isSubmitScheduled = false;
   /** The error for all further changes, once the journal has failed or was closed. */
   #refusal: ScriptoriumError | null = null;
-  /** Size of all batches that are staged or submitted, and not durable yet. */
-  #pendingBytes = 0;
+  /** Size of all batches that are submitted, and not durable yet. */
+  #submittedBytes = 0;
   /** The write sequence number of the newest record that was reported to wait for disk space. */
   #blockedThrough = 0;
   /** The two ends of a linked list of the submissions that are not durable yet. */
@@ -209,7 +210,7 @@ export class TickCommit {
   }
 
   get pendingBytes(): number {
-    return this.#pendingBytes;
+    return this.#submittedBytes + this.#stage.byteLength;
   }
 
   get refusal(): ScriptoriumError | null {
@@ -221,40 +222,24 @@ export class TickCommit {
    * progress, so appends then go ahead and are refused.
    */
   get hasRoom(): boolean {
-    return this.#pendingBytes < this.#maxPendingBytes || this.#isBlocked || this.#refusal !== null;
+    return this.pendingBytes < this.#maxPendingBytes || this.#isBlocked || this.#refusal !== null;
   }
 
   /**
-   * Submits what is staged, if the next append cannot join it. Call this before `append`, and then check that the log's
-   * earlier appends were not refused.
+   * Stages `count` entries, which will be written atomically. Calls `resolve` with the index of the first entry once they
+   * are durable. Before an append with `attached`, call `submit`, and check that the earlier appends were not refused.
    */
-  prepare(bytes: number, attached: AttachedValue | undefined): void {
-    if (attached !== undefined || this.#stage.batchBytes + bytes > MAX_BATCH_BYTES) this.submit();
-  }
-
-  /**
-   * Copies `count` entries into one batch. `bytes` is their total size, including their headers. Calls `resolve` with
-   * the index of the first entry once they are durable.
-   */
-  append(
-    appender: Appender,
-    entries: Entries,
-    count: number,
-    bytes: number,
-    resolve: Resolve,
-    attached?: AttachedValue,
-  ): void {
+  append(appender: Appender, entries: Entries, count: number, resolve: Resolve, attached?: AttachedValue): void {
     assert(this.#refusal === null, 'nothing is staged after the journal has failed or was closed');
     if (this.#current !== appender) this.#beginBatch(appender);
     if (ArrayBuffer.isView(entries)) this.#stage.add(entries);
-    else if (Array.isArray(entries)) for (const entry of entries) this.#stage.add(entry);
-    else this.#stage.addSection((entries as { section: Uint8Array }).section, count);
+    else if (Array.isArray(entries)) for (let at = 0; at < count; at++) this.#stage.add(entries[at], at);
+    else this.#stage.addSection((entries as { section: Uint8Array }).section);
     this.#pending.add(appender, appender.nextIndex, count, resolve);
     appender.nextIndex += count;
     assert(appender.nextIndex === this.#stage.nextIndex, 'staged entries have the indexes that their appends report');
-    this.#pendingBytes += bytes;
-    this.#stagedBytes += bytes;
-    const isLarge = this.#stage.byteLength >= SUBMIT_BYTES;
+    const staged = this.#stage.byteLength;
+    const isLarge = staged >= MIN_PART_BYTES && (staged >= MAX_PART_BYTES || staged >= this.#submittedBytes);
     if (isLarge || attached !== undefined) this.submit(attached);
     if (isLarge) this.#journal().flush();
   }
@@ -305,10 +290,11 @@ export class TickCommit {
               batch: bytes.subarray(0, byteLength),
               value: attached.value,
             });
+      this.#submittedBytes += byteLength;
       this.#track({
         writeSequence,
         place,
-        bytes: this.#stagedBytes,
+        bytes: byteLength,
         settle: null,
         onDurable: attached?.onDurable,
         next: null,
@@ -319,7 +305,6 @@ export class TickCommit {
     const refused = refusal === null ? [] : this.#unstage();
     this.#stage.clear();
     this.#staged = [];
-    this.#stagedBytes = 0;
     this.#stagedPlace = this.#pending.place;
     this.#current = null;
     // The owners are told last, because they call `submit` again.
@@ -330,13 +315,13 @@ export class TickCommit {
   durable(writeSequence: number): void {
     let submission = this.#oldest;
     for (; submission !== null && submission.writeSequence <= writeSequence; submission = submission.next) {
-      this.#pendingBytes -= submission.bytes;
+      this.#submittedBytes -= submission.bytes;
       this.#pending.resolveBefore(submission.place);
       submission.onDurable?.();
       submission.settle?.(null);
     }
     this.#oldest = submission;
-    assert(this.#pendingBytes >= this.#stagedBytes, 'the pending bytes include the staged bytes');
+    assert(this.#submittedBytes >= 0, 'only bytes that were submitted become durable');
     if (submission === null) this.#newest = null;
   }
 
@@ -381,8 +366,6 @@ export class TickCommit {
     this.#stage.begin(appender.sublog, TERM, appender.nextIndex);
     this.#staged.push({ appender, firstIndex: appender.nextIndex });
     this.#current = appender;
-    this.#pendingBytes += BATCH_HEADER_BYTES;
-    this.#stagedBytes += BATCH_HEADER_BYTES;
     if (this.#isSubmitScheduled) return;
     this.#isSubmitScheduled = true;
     process.nextTick(this.#onEndOfTick);
@@ -403,8 +386,6 @@ export class TickCommit {
   /** Takes back the staged appends, because the journal refused them. Later appends reuse their indexes. */
   #unstage(): ReturnType<PendingAppends['removeFrom']> {
     for (const { appender, firstIndex } of this.#staged.reverse()) appender.nextIndex = firstIndex;
-    assert(this.#pendingBytes >= this.#stagedBytes, 'refused appends were counted as pending');
-    this.#pendingBytes -= this.#stagedBytes;
     return this.#pending.removeFrom(this.#stagedPlace);
   }
 }

@@ -7,11 +7,12 @@ import assert from 'node:assert/strict';
 import { closeSync, cpSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
-import { repairDirectory } from '../../src/journal.ts';
+import { DurableLog, repairDirectory } from '../../src/journal.ts';
 import { ScribeNode } from '../../src/node/scribe/node.ts';
 import { type InspectReport, inspectDirectory } from '../../src/storage/journal.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { damage, open } from '../storage/logs.ts';
 import { freshJournal, makeBatch, TestJournal } from '../storage/temporary.ts';
 import { runHere, succeedHere } from './in-process.ts';
 
@@ -194,5 +195,53 @@ describe('repair', () => {
     assert.equal(code, 3);
     assert.match(stderr, /^scriptorium: LOCKED: [^\n]+\n$/);
     await journal.close();
+  });
+});
+
+describe('repair and `log print`, for a DurableLog with a damaged entry', () => {
+  async function damagedLog(): Promise<string> {
+    const directory = temporaryDirectory();
+    await using log = await open(directory);
+    for (const word of ['first', 'rotten', 'third']) await log.append(Buffer.from(word));
+    await log.close();
+    damage(directory, 'rotten');
+    return directory;
+  }
+  const print = (directory: string, ...flags: string[]) => runHere('log', 'print', '--dir', directory, ...flags);
+
+  test('the plan states the loss of both choices, and nothing is given up without its number', async () => {
+    const directory = await damagedLog();
+    for (const flags of [[], ['--apply'], ['--mark-lost', '1']]) {
+      const { code, stdout } = await runHere('repair', '--dir', directory, ...flags);
+      assert.match(
+        stdout,
+        /--mark-lost 1 --apply.*\n +loses entry 2 of log 0\n.*--truncate 2 --apply.*\n.*entries 2 to 3/,
+      );
+      assert.equal(code, 5);
+    }
+    const { code, stderr } = await runHere('repair', '--dir', directory, '--truncate', '1', '--apply');
+    assert.deepEqual([code, /would lose 2 entries, not 1/.test(stderr)], [2, true]);
+    const printed = await print(directory);
+    assert.deepEqual([printed.stdout, /CORRUPT.*scriptorium repair/.test(printed.stderr)], ['first\n', true]);
+  });
+
+  test('--mark-lost keeps the other entries, and the printer says what is missing', async () => {
+    const directory = await damagedLog();
+    const repaired = await succeedHere('repair', '--dir', directory, '--mark-lost', '1', '--apply');
+    assert.match(repaired, /saved the log as it was in \S+before-repair-1/);
+    const { code, stdout, stderr } = await print(directory);
+    assert.deepEqual([code, stdout, /marked entry 2 of log 0 as lost/.test(stderr)], [5, 'first\nthird\n', true]);
+    const last = await print(directory, '--from-index', '3', '--format', 'json');
+    assert.deepEqual([last.code, JSON.parse(last.stdout)], [0, { log: 0, index: 3, text: 'third' }]);
+  });
+
+  test('--truncate leaves a log that opens, and a copy where it was asked for', async () => {
+    const directory = await damagedLog();
+    const copy = temporaryDirectory();
+    await succeedHere('repair', '--dir', directory, '--truncate', '2', '--apply', '--copy-to', copy);
+    await using log = await DurableLog.open({ directory });
+    await log.append(Buffer.from('new'));
+    assert.equal((await print(directory)).stdout, 'first\nnew\n');
+    assert.equal((await print(copy, '--from-index', '3')).stdout, 'third\n');
   });
 });

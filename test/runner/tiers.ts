@@ -119,6 +119,7 @@ const QUICK = [
   'sim/kept-seeds',
   'sim/system/sample',
   'storage/blob-files',
+  'storage/damage',
   'storage/durable-log',
   'storage/flips',
   'storage/journal',

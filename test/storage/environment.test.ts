@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import {
   cpSync,
   mkdirSync,
@@ -402,7 +403,7 @@ function flushesOf(path: string): number {
   return Number(fields[15]);
 }
 
-test('S32 S39: a log on FUSE uses only fdatasync, so that a flush precedes every acknowledgement', {
+test('S32 S39: a log on FUSE warns, and uses only fdatasync, so that a flush precedes every acknowledgement', {
   skip: noLoopDisks() || missing('fuse-overlayfs'),
 }, async (context) => {
   const scratch = scratchDirectory();
@@ -421,8 +422,10 @@ test('S32 S39: a log on FUSE uses only fdatasync, so that a flush precedes every
   });
   undoAfter(context, () => execFileSync('umount', ['--lazy', merged]));
   const directory = join(merged, 'log');
+  const warned = once(process, 'warning');
   const log = await DurableLog.open({ directory, ...create });
   assert.equal(log.stats().writeMode, 'fdatasync');
+  assert.match((await warned)[0].message, /a power cut may take acknowledged entries, because fuse.fuse-overlayfs/);
   const before = flushesOf(disk.path);
   for (let entry = 0; entry < 50; entry += 1) await log.append(Buffer.from(`entry ${entry}`));
   assert.ok(flushesOf(disk.path) - before >= 50, 'acknowledged without a flush');
@@ -433,6 +436,21 @@ test('S32 S39: a log on FUSE uses only fdatasync, so that a flush precedes every
       message: /fuse; use fdatasync/,
     });
   }
+});
+
+// mergerfs 2.33.5 opens a file for direct I/O, and refuses only the read or the write.
+test('S32: a file system that refuses direct writes late is found out before a log is made', {
+  skip: noLoopDisks() || missing('mergerfs'),
+}, async (context) => {
+  const merged = temporaryDirectory();
+  execFileSync('mergerfs', ['-o', 'minfreespace=1M', temporaryDirectory(), merged], { stdio: 'pipe' });
+  undoAfter(context, () => execFileSync('umount', ['--lazy', merged]));
+  const directory = join(merged, 'log');
+  await assert.rejects(DurableLog.open({ directory, ...create }), refused(/buffered/));
+  await using log = await DurableLog.open({ directory, ...create, allowBuffered: true });
+  await log.append(Buffer.from('entry'));
+  await using view = await DurableLog.openReadOnly({ directory });
+  assert.deepEqual([log.stats().directIo, String(await view.get(1))], [false, 'entry']);
 });
 
 test('S39: a log gives a durability warning on a disk that is backed by memory or mounted without barriers', {

@@ -204,13 +204,14 @@ test('S27: an append larger than a segment is refused until the disk has room fo
   const changes = spaceChanges();
   const open = await TestJournal.open(directory, { allowBuffered: true, onSpace: changes.told });
   const batches = Array.from({ length: 20 }, (_, at) => makeBatch({ firstIndex: at + 1, entryBytes: MEBIBYTE }));
-  assert.throws(() => open.journal.finishAndAppend(Buffer.concat(batches)), noSpace);
+  const admitsAll = (): boolean => open.journal.admits(batches.length, Buffer.concat(batches).length);
+  assert.equal(admitsAll(), false);
   assertNoSpace(await changes.next());
-  assert.equal(open.journal.sublog(0).tail.index, 0);
   await open.durable(open.journal.saveHardState(0, { term: 9, votedFor: null }));
   resize(directory, 4);
   assert.equal(await changes.next(), null);
-  await open.durable(open.journal.finishAndAppend(Buffer.concat(batches)));
+  assert.equal(admitsAll(), true);
+  await open.durable(batches.map((batch) => open.journal.append(batch)).at(-1)!);
   await open.journal.close();
 });
 

@@ -286,18 +286,18 @@ test('a log that has skipped ahead can still be trimmed', async () => {
     assert.deepEqual([again.sublog(number).firstIndex, await initials(again.sublog(number))], [102, 'b']);
 });
 
-test('entries of a large batch', async (context) => {
+test('entries of a large append', async (context) => {
   await using log = await open();
   await log.appendBatch(Array.from({ length: 10_000 }, (_, at) => Buffer.alloc(100, at + 1)));
   const heldBy = (views: readonly (Uint8Array | null)[]): number =>
     [...new Set(views.map((view) => view!.buffer))].reduce((sum, { byteLength }) => sum + byteLength, 0);
-  const indexes = Array.from({ length: 300 }, (_, at) => at + 1);
-  await context.test('get reads the batch once, and returns copies', async () => {
+  const indexes = Array.from({ length: 150 }, (_, at) => at + 1);
+  await context.test('neighbours in one batch are read once, and get returns copies', async () => {
     const { mock } = context.mock.method(Journal.prototype, 'read');
     const entries = await Promise.all(indexes.map((index) => log.get(index)));
     for (const entry of entries) entry!.fill(0);
     for (const index of indexes) assert.deepEqual(await log.get(index).then((it) => it![99]), index % 256);
-    assert.deepEqual([mock.callCount(), heldBy(entries)], [1, 30_000]);
+    assert.deepEqual([mock.callCount(), heldBy(entries)], [1, 15_000]);
   });
   await context.test('an entry that read or follow yields does not keep the batch alive', async () => {
     for (const entries of [log.read(), log.read({ reverse: true }), log.follow()])

@@ -33,7 +33,7 @@ function play(): { journal: PlayedJournal; commit: TickCommit; log: Appender; du
 
 const entry = Buffer.from('entry');
 const append = (commit: TickCommit, log: Appender, entries = [entry]): Promise<number> =>
-  new Promise((resolve) => commit.append(log, entries, entries.length, 9 * entries.length, resolve));
+  new Promise((resolve) => commit.append(log, entries, entries.length, resolve));
 const endOfTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test('S27: appends that the journal refuses are not executed, and later appends reuse their indexes', async () => {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
@@ -13,51 +13,21 @@ import { ScriptoriumError } from '../../src/base/errors.ts';
 import {
   type DamagedRange,
   DurableLog,
-  type DurableLogOptions,
   inspectDirectory,
   isScriptoriumError,
-  type LogEntry,
-  type LogReader,
   planRepair,
   repairDirectory,
 } from '../../src/journal.ts';
 import { Journal } from '../../src/storage/journal.ts';
-import { readForwards } from '../../src/storage/log-reader.ts';
-import { CutWatch, LogState } from '../../src/storage/log-state.ts';
+import { LogReader } from '../../src/storage/log-reader.ts';
+import { type LogSource, Logs } from '../../src/storage/logs.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ROOT } from '../harness/root.ts';
 import { rotation } from '../harness/rotation.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { contentOf, LogScript } from './log-script.ts';
+import { all, bytes, damage, FIRST_SEGMENT, joined, letters, MEBIBYTE, next, open, snapshotOf, text } from './logs.ts';
 import { formattedDirectory, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
-
-const MEBIBYTE = 1 << 20;
-const FIRST_SEGMENT = 'segment-0000000000000001.log';
-
-const bytes = (word: string): Buffer => Buffer.from(word);
-const letters = (word: string): Buffer[] => [...word].map(bytes);
-const text = (given: Uint8Array | null | undefined): string | null => (given ? Buffer.from(given).toString() : null);
-const open = (directory = temporaryDirectory(), options: Partial<DurableLogOptions> = {}): Promise<DurableLog> =>
-  DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES, ...options });
-
-async function all<T>(items: AsyncIterable<T> | null): Promise<T[]> {
-  const found: T[] = [];
-  for await (const item of items ?? []) found.push(item);
-  return found;
-}
-
-const joined = async (entries: AsyncIterable<LogEntry>): Promise<string> =>
-  (await all(entries)).map((entry) => text(entry.bytes)).join('');
-const snapshotOf = async (log: LogReader): Promise<string> => (await all(log.snapshot)).map(text).join();
-const next = async (entries: AsyncGenerator<LogEntry, void>): Promise<string | null> =>
-  text((await entries.next()).value?.bytes);
-
-/** Flips a bit in the first segment, `offset` bytes after the first occurrence of `word`. */
-function damage(directory: string, word: string, offset = 0): void {
-  const file = readFileSync(join(directory, FIRST_SEGMENT));
-  file[file.indexOf(word) + offset]! ^= 1;
-  writeFileSync(join(directory, FIRST_SEGMENT), file);
-}
 
 test('a new log', async (context) => {
   const directory = join(temporaryDirectory(), 'a', 'b', 'log');
@@ -178,9 +148,15 @@ test('a follower whose read fails because of a truncation retries, and yields on
     log.cut(2);
     throw new ScriptoriumError('RANGE_GONE', 'index 3 is gone');
   };
-  const log: LogState = new LogState({ sublog: () => state, read, readThrough: read }, 0);
-  const following = { isStopped: () => false, changed: () => Promise.reject(new Error('waits')) };
-  const entries = readForwards(log, new CutWatch(log), 1, 9, following);
+  const logs = new Logs({
+    sublog: () => state,
+    extent: () => ({ firstIndex: 1, lastIndex: 3, bytes: 164 }),
+    read,
+    isClosed: () => false,
+    changed: () => Promise.reject(new Error('waits')),
+  } as unknown as LogSource);
+  const log = logs.stateOf(0);
+  const entries = new LogReader(logs, 0).follow();
   assert.equal((await entries.next()).value?.index, 1);
   await assert.rejects(entries.next(), /waits/);
 });

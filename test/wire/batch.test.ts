@@ -7,11 +7,8 @@ import { describe, it, test } from 'node:test';
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES, MAX_INTEGER, MAX_SCRIBES } from '../../src/core/limits.ts';
 import type { Append } from '../../src/core/messages.ts';
-import type { Batch } from '../../src/core/types.ts';
 import {
-  BATCH_HEADER_BYTES,
   BATCH_HEADROOM_BYTES,
-  BatchCursor,
   batchSection,
   decodeBatch,
   decodeBatches,
@@ -21,8 +18,10 @@ import {
   encodeRestoreMark,
   MAX_SECTION_BYTES,
 } from '../../src/wire/batch/batch.ts';
-import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
+import { BatchCursor } from '../../src/wire/batch/batch-cursor.ts';
+import { BatchStage, SPLIT_BYTES, unfinishedEntriesOf } from '../../src/wire/batch/batch-stage.ts';
 import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../src/wire/batch/entries.ts';
+import { BATCH_HEADER_BYTES } from '../../src/wire/batch/envelope.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { fc } from '../harness/property.ts';
 import { batch, bytes } from './arbitraries.ts';
@@ -215,24 +214,25 @@ describe('entry section', () => {
 const entry = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ minLength: 4000, maxLength: 9000 }));
 const batches = fc.array(fc.array(entry, { minLength: 1, maxLength: 8 }), { minLength: 1, maxLength: 4 });
 
-test('sealed batches of a reused stage decode to the entries that were added', () => {
+test('a reused stage splits appends into small batches, which say where an append goes on', () => {
   const stage = new BatchStage();
   fc.assert(
-    fc.property(batches, fc.integer({ min: 1, max: 2 ** 40 }), (given, firstIndex) => {
+    fc.property(batches, fc.integer({ min: 1, max: 2 ** 40 }), fc.boolean(), (appends, firstIndex, isEncoded) => {
       stage.clear();
-      for (const [at, entries] of given.entries()) {
-        stage.begin(0, at + 1, firstIndex + at);
-        for (const each of entries) stage.add(each);
-      }
+      stage.begin(0, 7, firstIndex);
+      for (const entries of appends)
+        if (isEncoded) stage.addSection(Buffer.concat(entries.map(encodeEntry)));
+        else for (const [position, each] of entries.entries()) stage.add(each, position);
       stage.close();
-      const decoded = decodeBatches(seal(stage));
-      assert.deepEqual(
-        decoded.map(({ kind, term, firstIndex: first, count }) => [kind, term, first, count]),
-        given.map((entries, at) => ['command', at + 1, firstIndex + at, entries.length]),
-      );
-      for (const [at, entries] of given.entries()) {
-        assert.deepEqual([...iterateEntries(batchSection((decoded[at] as Batch).bytes))], entries);
+      const positions = appends.flatMap((entries) => entries.map((_, position) => position));
+      const found: Uint8Array[] = [];
+      for (const { kind, term, firstIndex: first, bytes } of decodeBatches(seal(stage))) {
+        assert.deepEqual([kind, term, first], ['command', 7, firstIndex + found.length]);
+        found.push(...iterateEntries(batchSection(bytes)));
+        assert.ok(bytes.length <= SPLIT_BYTES);
+        assert.equal(unfinishedEntriesOf(bytes), positions[found.length] ?? 0);
       }
+      assert.deepEqual(found, appends.flat());
     }),
     { numRuns: 300 },
   );
@@ -273,7 +273,7 @@ test('a cursor yields the entries of concatenated batches with their indexes', (
       );
       const cursor = new BatchCursor(new Uint8Array(bytes));
       const found: [number, Uint8Array][] = [];
-      for (let next = cursor.next(); next !== null; next = cursor.next()) found.push([cursor.index, next]);
+      while (cursor.next()) found.push([cursor.index, new Uint8Array(cursor.keep())]);
       assert.deepEqual(found, expected);
     }),
   );
@@ -283,7 +283,7 @@ test('N05: a cursor throws BAD_BATCH on a truncated batch or a wrong magic numbe
   const whole = build([new Uint8Array(20), new Uint8Array(0), new Uint8Array(7)], 1);
   const walk = (bytes: Uint8Array): void => {
     const cursor = new BatchCursor(bytes);
-    while (cursor.next() !== null);
+    while (cursor.next());
   };
   walk(whole);
   for (const cut of prefixes(whole)) if (cut.length > 0) assert.throws(() => walk(cut), { code: 'BAD_BATCH' });

@@ -44,6 +44,16 @@ export interface BatchLocation {
   readonly position: number;
 }
 
+/** Consecutive batches of one log: the indexes of their first and last entry, and their size. */
+export interface Extent {
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  readonly bytes: number;
+}
+
+/** A handle for one pass over all logs of a journal. See native/journal/disk_order.h. */
+export type Pass = object;
+
 /** The native journal. `Journal` in src/storage/journal.ts documents each method. */
 export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
@@ -78,7 +88,9 @@ export interface NativeJournal {
     asStubs?: boolean,
     isUnstamped?: boolean,
   ): Promise<Uint8Array>;
-  readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array>;
+  extent(sublog: number, fromIndex: number, maxBytes: number, toIndex: number): Extent;
+  beginPass(): Pass;
+  readPass(pass: Pass, maxBytes: number): Promise<Uint8Array>;
   apply(...changes: Change[]): number;
   canTruncateFrom(sublog: number, fromIndex: number): boolean;
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined;
@@ -86,6 +98,8 @@ export interface NativeJournal {
   giveUpFreeSegments(): void;
   reclaim(): void;
   repair(batch: Uint8Array, stamp?: number): number;
+  markLost(sublog: number, firstIndex: number): number;
+  holdSegments(isHeld: boolean): void;
   damage(): DamagedRange[];
   sublog(sublog: number): SublogState;
   sublogs(): number[];
@@ -94,20 +108,26 @@ export interface NativeJournal {
   close(): Promise<void>;
 }
 
-/** A read-only view of a journal that another process may be writing. See native/journal/journal_view.h. */
-export interface NativeView {
+/** The state of one log in a view. After a refresh, `cutFrom` says that entries from there on may have been replaced. */
+export type ViewedLog = SublogState & { readonly sublog: number; readonly cutFrom?: number };
+
+/** A read-only view of a journal that another process may be writing. See native/addon/addon_view.h. */
+export interface NativeView extends Pick<NativeJournal, 'extent' | 'beginPass' | 'readPass'> {
   /** @param scribeId - The owner that the directory must have; null for any. */
   open(
     directory: string,
     scribeId: string | null,
-  ): Promise<{ readonly identity: JournalIdentity; readonly sublogs: (SublogState & { readonly sublog: number })[] }>;
+  ): Promise<{ readonly identity: JournalIdentity; readonly sublogs: ViewedLog[] }>;
+  refresh(): Promise<ViewedLog[]>;
   read(
     sublog: number,
-    index: number,
+    fromIndex: number,
     maxBytes: number,
-    isLastIndex: boolean,
+    memory?: Uint8Array,
     isUnstamped?: boolean,
   ): Promise<Uint8Array>;
+  copyTo(directory: string): Promise<void>;
+  copiedShare(): number;
   close(): void;
 }
 
@@ -174,6 +194,7 @@ export interface NativeInspection {
   readonly blocks: readonly InspectedBlock[];
   readonly report: RecoveryReport;
   readonly damage: readonly DamagedRange[];
+  readonly lost: readonly DamagedRange[];
   readonly failure: NativeError | null;
 }
 

@@ -71,7 +71,7 @@ export interface SublogState {
  */
 export interface Change {
   readonly sublog: number;
-  /** One encoded batch to append. The journal fills in its checksums. */
+  /** One or more encoded batches to append, back to back. The journal fills in their checksums. */
   readonly batch?: Uint8Array;
   /**
    * Removes the entry at this index and all later entries. If the index lies inside a batch, that batch is not
@@ -159,7 +159,7 @@ export interface JournalStats {
   readonly damaged: number;
   /** Number of damaged batches that were restored from a copy. */
   readonly repaired: number;
-  /** Bytes that the scrubber, a background check for damage, has read back. */
+  /** Bytes that the scrubber, a background check for damage, has read from the disk. */
   readonly scrubbedBytes: number;
   /** How many times the scrubber has read back the whole journal. */
   readonly scrubPasses: number;
@@ -197,7 +197,7 @@ export interface Cut extends CutPlace {
 export interface Repaired {
   /** Names of the segment files in which the repair replaced a damaged copy of the header with the good copy. */
   readonly headers: readonly string[];
-  /** Names of the files to which the repair has moved the removed data. Nothing is deleted. */
+  /** The files, or the directory, in which the repair has kept the removed data. Nothing is deleted. */
   readonly setAside: readonly string[];
 }
 

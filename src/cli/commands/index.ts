@@ -61,7 +61,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('../services/typed/state.ts')).state,
     },
     log: {
-      summary: 'append to named logs, read, follow, list or trim them',
+      summary: 'append to named logs, read, follow, list or trim them; print a DurableLog',
       commands: async () => (await import('../services/logs/commands.ts')).LOG_COMMANDS,
     },
     timers: {
@@ -91,7 +91,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./watch/explain.ts')).explain,
     },
     inspect: {
-      summary: "show what a scribe's directory holds",
+      summary: 'show what the directory of a scribe or of a DurableLog holds',
       command: async () => (await import('./watch/inspect.ts')).inspect,
     },
     verify: {

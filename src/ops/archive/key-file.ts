@@ -4,7 +4,7 @@ import { open, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { throwIfShortage } from '../../base/shortage.ts';
-import { syncFolder } from '../../storage/blobs/new-file.ts';
+import { syncFolder } from '../../storage/sync-file.ts';
 import { ArchiveKey, newKeyText } from './format/key.ts';
 
 const MAX_FILE_BYTES = 256;

@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { syncFolder } from '../../storage/blobs/new-file.ts';
+import { syncFolder } from '../../storage/sync-file.ts';
 import {
   BOOTSTRAP_FOLDER,
   emptyDirectory,

@@ -17,7 +17,8 @@ import { ByteReader, u32At } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import type { Codec } from '../../wire/codec.ts';
 import { cannotMake, codeOf, making, unlessAbsent } from '../file-errors.ts';
-import { NewFile, syncFolder } from './new-file.ts';
+import { syncFolder } from '../sync-file.ts';
+import { NewFile } from './new-file.ts';
 
 export const BLOBS_FOLDER = 'blobs';
 const RESERVE = 'RESERVE';

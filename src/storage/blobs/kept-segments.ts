@@ -24,8 +24,8 @@ import { assert } from '../../core/assert.ts';
 import { BLOB_BLOCK_BYTES } from '../../wire/blob.ts';
 import { list, struct, u32, u64, type ValueOf } from '../../wire/codec.ts';
 import { making, unlessAbsent } from '../file-errors.ts';
+import { syncFolder } from '../sync-file.ts';
 import { BlobFolder, shardsAmong } from './folder.ts';
-import { syncFolder } from './new-file.ts';
 import type { OpenFiles } from './open-files.ts';
 import { type SegmentUse, victimsOfOneShard, victimsOfShards } from './segment-victims.ts';
 

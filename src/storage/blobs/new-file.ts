@@ -7,8 +7,8 @@ import { constants, type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { assert } from '../../core/assert.ts';
-import { isUnsupported, making } from '../file-errors.ts';
-import { syncData, syncFile } from '../sync-file.ts';
+import { making } from '../file-errors.ts';
+import { syncData, syncFolder } from '../sync-file.ts';
 import { ALIGNMENT, alignedIn, refusesDirectIo } from './open-files.ts';
 
 /**
@@ -125,16 +125,3 @@ export class NewFile {
 }
 
 const explained = (path: string, work: () => Promise<void>): Promise<void> => making(path, work());
-
-/** Makes the names in the directory `path` survive a crash. */
-export async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, 'r');
-  await syncFile(folder).finally(() => folder.close());
-}
-
-/**
- * Like `syncFolder`, but does nothing if the file system cannot fsync a directory. Never use this for a scribe's
- * directory, because the scribe's durability depends on that fsync.
- */
-export const syncFolderIfSupported = (path: string): Promise<void> =>
-  syncFolder(path).catch((error: unknown) => (isUnsupported(error) ? undefined : Promise.reject(error)));

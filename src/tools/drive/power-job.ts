@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { replaceFile } from '../../ops/operator/files/directories.ts';
 import { cannotRead, making, unlessAbsent } from '../../storage/file-errors.ts';
-import { planRepair } from '../../storage/journal-tools.ts';
+import { planFileRepairs } from '../../storage/journal-tools.ts';
 import { Values } from '../load/values.ts';
 import { directoryOf, type Found, POWER_QUEUE_DEPTH, type PowerJob, type PowerMessage } from './power-format.ts';
 import { driveOf, openLog, requireSpace, verifyRecords, writeRecords } from './records.ts';
@@ -67,7 +67,7 @@ async function verify({ load, acknowledged }: PowerJob): Promise<Found> {
     ),
   );
   const records = names ? await verifyRecords(journal, new Values(load), { from: 1, to: acknowledged }) : null;
-  const plan = records?.lastIndex === null ? await planRepair(journal).catch(() => null) : null;
+  const plan = records?.lastIndex === null ? await planFileRepairs(journal).catch(() => null) : null;
   return {
     bootId: ownBootId(),
     host: hostname(),

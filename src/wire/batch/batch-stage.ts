@@ -1,16 +1,26 @@
 /**
- * Builds consecutive batches of log entries in one reused buffer, for `DurableLog`. For each batch, call `begin`, and
- * then `add` for each entry. After the last batch, call `close`, pass `bytes` to the journal, and call `clear` to reuse
- * the buffer. The native journal adds the checksums. The caller must keep each batch within MAX_BATCH_BYTES.
+ * Builds consecutive batches of log entries in one reused buffer, for `DurableLog`. Call `begin` for each log, and then
+ * add its entries. After the last entry, call `close`, pass `bytes` to the journal, and call `clear` to reuse the
+ * buffer. The native journal adds the checksums, and writes the whole buffer atomically.
+ *
+ * A batch is the least that the journal can find and check, so it is what reading one entry costs, and what one changed
+ * byte destroys. The stage therefore begins a new batch whenever the open batch would exceed SPLIT_BYTES, even inside an
+ * atomic append. A repair must not cut a log inside such an append. So a batch says how many entries of an append that
+ * goes on in the next batch have come so far. That number takes the place of the timestamp, which these batches lack.
  */
 import { assert } from '../../core/assert.ts';
-import { MAX_BATCH_BYTES } from '../../core/limits.ts';
-import { BATCH_HEADER_BYTES, writeBatchHeader } from './batch.ts';
+import { u32At } from '../byte-reader.ts';
 import { ENTRY_HEADER_BYTES } from './entries.ts';
+import { BATCH_HEADER_BYTES, readBatchHeader, writeBatchHeader } from './envelope.ts';
 
+/** Only a batch with a single entry is larger. Each batch takes 80 bytes on the disk, and 24 in the journal's index. */
+export const SPLIT_BYTES = 16 * 1024;
 const INITIAL_BYTES = 64 * 1024;
 /** `clear` replaces a buffer that has grown beyond this size, to give the memory back. */
-const MAX_KEPT_BYTES = 1024 * 1024;
+const MAX_KEPT_BYTES = 2 * 1024 * 1024;
+
+/** Returns how many entries, up to the end of this batch, belong to an append that goes on in the next batch. */
+export const unfinishedEntriesOf = (batch: Uint8Array): number => readBatchHeader(batch, 0).timestampMillis;
 
 export class BatchStage {
   #bytes = new Uint8Array(INITIAL_BYTES);
@@ -32,11 +42,6 @@ export class BatchStage {
     return this.#end;
   }
 
-  /** Size in bytes of the batch that is being built, including its header. */
-  get batchBytes(): number {
-    return this.#end - this.#start;
-  }
-
   /** The index that the next entry of the open batch gets. */
   get nextIndex(): number {
     return this.#firstIndex + this.#count;
@@ -53,8 +58,10 @@ export class BatchStage {
     this.#firstIndex = firstIndex;
   }
 
-  add(entry: Uint8Array): void {
+  /** Adds one entry. `position` counts the entries of the same atomic append that were added before. */
+  add(entry: Uint8Array, position = 0): void {
     const length = entry.length;
+    if (this.#count > 0 && ENTRY_HEADER_BYTES + length > this.#room) this.#split(position);
     this.#reserve(ENTRY_HEADER_BYTES + length);
     this.#view.setUint32(this.#end, length, true);
     this.#bytes.set(entry, this.#end + ENTRY_HEADER_BYTES);
@@ -62,25 +69,33 @@ export class BatchStage {
     this.#count += 1;
   }
 
-  /** Adds `count` entries that are encoded already. */
-  addSection(section: Uint8Array, count: number): void {
-    this.#reserve(section.length);
-    this.#bytes.set(section, this.#end);
-    this.#end += section.length;
-    this.#count += count;
+  /** Adds the entries of one atomic append that are encoded already, and whose lengths were checked. */
+  addSection(section: Uint8Array): void {
+    let copied = 0;
+    for (let offset = 0, position = 0; offset < section.length; position++) {
+      const next = offset + ENTRY_HEADER_BYTES + u32At(section, offset);
+      if (this.#count > 0 && next - copied > this.#room) {
+        this.#copy(section.subarray(copied, offset));
+        copied = offset;
+        this.#split(position);
+      }
+      this.#count += 1;
+      offset = next;
+    }
+    this.#copy(section.subarray(copied));
   }
 
   /** Writes the header of the open batch, now that its size and entry count are known. */
-  close(): void {
+  close(unfinishedEntries = 0): void {
     if (this.#count === 0) return;
-    assert(this.batchBytes >= BATCH_HEADER_BYTES + this.#count * ENTRY_HEADER_BYTES, 'entries follow a batch header');
-    assert(this.batchBytes <= MAX_BATCH_BYTES, 'a staged batch is within the size limit');
-    writeBatchHeader(this.#bytes, this.#start, this.batchBytes, {
+    const batchBytes = this.#end - this.#start;
+    assert(batchBytes >= BATCH_HEADER_BYTES + this.#count * ENTRY_HEADER_BYTES, 'entries follow a batch header');
+    writeBatchHeader(this.#bytes, this.#start, batchBytes, {
       kind: 'command',
       sublog: this.#sublog,
       term: this.#term,
       firstIndex: this.#firstIndex,
-      timestampMillis: 0,
+      timestampMillis: unfinishedEntries,
       count: this.#count,
     });
     this.#count = 0;
@@ -93,6 +108,23 @@ export class BatchStage {
     if (this.#bytes.length <= MAX_KEPT_BYTES) return;
     this.#bytes = new Uint8Array(INITIAL_BYTES);
     this.#view = new DataView(this.#bytes.buffer);
+  }
+
+  /** The bytes that the open batch can still take. */
+  get #room(): number {
+    return SPLIT_BYTES - (this.#end - this.#start);
+  }
+
+  #split(unfinishedEntries: number): void {
+    const { nextIndex } = this;
+    this.close(unfinishedEntries);
+    this.begin(this.#sublog, this.#term, nextIndex);
+  }
+
+  #copy(entries: Uint8Array): void {
+    this.#reserve(entries.length);
+    this.#bytes.set(entries, this.#end);
+    this.#end += entries.length;
   }
 
   #reserve(bytes: number): void {

@@ -1,11 +1,6 @@
 /**
- * Binary format of a batch of log entries. A batch is encoded once, and all links and disks carry the same bytes.
- * Readers reject a batch with a wrong checksum or structure (BAD_BATCH, R29). All integers are little-endian.
- *
- *    0 u32 magic "SBAT"   4 u8 version = 1   5 u8 kind   6 u16 flags = 0
- *    8 u64 sublog         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
- *   40 u32 count ≥ 1     44 u32 sectionBytes   48 u32 CRC32C of the section   52 u32 CRC32C of bytes [0, 52)
- *   56 section: exactly `count` entries, encoded as in entries.ts
+ * Encodes and decodes the kinds of batch that a cluster logs. A batch is encoded once, and all links and disks carry the
+ * same bytes. envelope.ts has the layout. Readers reject a batch with a wrong checksum or structure (BAD_BATCH, R29).
  *
  * Two kinds of batches have a special section. A no-op batch stores a single entry, but occupies `count` indexes of the
  * log. A bulk batch holds part of an out-of-line value, in the format of bulk.ts.
@@ -18,7 +13,6 @@ import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
 import {
   type Batch,
-  type BatchKind,
   type CodeUpgrade,
   type Configuration,
   type DataBlobRange,
@@ -29,17 +23,15 @@ import {
   lastIndex,
   type ReplayNote,
   type RestoreMark,
-  type Term,
 } from '../../core/types.ts';
-import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
-import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
+import { ByteReader, badFrame } from '../byte-reader.ts';
+import { ByteWriter, putU32 } from '../byte-writer.ts';
 import { type Codec, flag, struct, u64 } from '../codec.ts';
 import { CONFIGURATION } from '../configuration.ts';
 import { MACHINE_CODE, SET } from '../fields.ts';
 import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame.ts';
 import { BULK_HEAD_BYTES, putBulkHead, readBulkHead } from './bulk.ts';
 import {
-  commandStart,
   countEntries,
   ENTRY_HEADER_BYTES,
   type EntryWriter,
@@ -47,10 +39,20 @@ import {
   entryLength,
   sessionHeaderAt,
 } from './entries.ts';
+import {
+  BATCH_HEADER_BYTES,
+  type BatchHeader,
+  badBatch,
+  HEADER_CRC_OFFSET,
+  KINDS,
+  MAGIC,
+  SECTION_CRC_OFFSET,
+  VERSION,
+  writeBatchHeader,
+} from './envelope.ts';
 import { defuseNote, encodeNoteSection, noteIn } from './replay-note.ts';
 import { writeSessionHeader } from './session-header.ts';
 
-export const BATCH_HEADER_BYTES = 56;
 /** Bytes that an EntryWriter must leave free in front of its entries for `encodeBatchInPlace`. */
 export const BATCH_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + BATCH_HEADER_BYTES;
 export const MAX_SECTION_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
@@ -59,38 +61,8 @@ export const STUB_BYTES = BATCH_HEADER_BYTES + BULK_HEAD_BYTES;
 /** Bytes that must be free in front of the content for `encodeBulkInPlace`. */
 export const BULK_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + STUB_BYTES;
 
-const MAGIC = 0x54414253;
-const VERSION = 1;
-const KIND_OFFSET = 5;
-const SECTION_BYTES_OFFSET = 44;
-const SECTION_CRC_OFFSET = 48;
-const HEADER_CRC_OFFSET = 52;
-const TWO_32 = 2 ** 32;
-/**
- * Kinds of batches. A batch header stores its kind as a position in this list, so add new kinds only at the end.
- * Position 7 was in use before release 0.3.0, so the next kind must have position 8.
- */
-const KINDS: readonly BatchKind[] = [
-  'noop',
-  'command',
-  'configuration',
-  'skip',
-  'codeUpgrade',
-  'synthetic',
-  'outOfLineValue',
-];
 const SKIP_BYTES = 8;
 const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
-
-export interface BatchHeader {
-  readonly kind: BatchKind;
-  /** The number of the sublog that the batch belongs to. The default is 0, the only sublog sent over the network. */
-  readonly sublog?: number;
-  readonly term: Term;
-  readonly firstIndex: Index;
-  readonly timestampMillis: number;
-  readonly count: number;
-}
 
 /** Input of `encodeBatch`. `section` holds the encoded entries (see entries.ts), in one piece or several. */
 export interface BatchParts extends BatchHeader {
@@ -179,27 +151,6 @@ function finishBatch(bytes: Uint8Array, header: BatchHeader): void {
   putU32(bytes, HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET));
 }
 
-/**
- * Writes a batch header at `offset`, without its checksums. `byteLength` is the size of the whole batch. Throws a
- * RangeError for a number above 2^53 - 1.
- */
-export function writeBatchHeader(
-  bytes: Uint8Array,
-  offset: number,
-  byteLength: number,
-  { kind, sublog = 0, term, firstIndex, timestampMillis, count }: BatchHeader,
-): void {
-  assert(byteLength >= BATCH_HEADER_BYTES && offset + byteLength <= bytes.length, 'a batch lies within its buffer');
-  putU32(bytes, offset, MAGIC);
-  putU32(bytes, offset + 4, VERSION | (KINDS.indexOf(kind) << 8));
-  putU64(bytes, offset + 8, sublog);
-  putU64(bytes, offset + 16, term);
-  putU64(bytes, offset + 24, firstIndex);
-  putU64(bytes, offset + 32, timestampMillis);
-  putU32(bytes, offset + 40, count);
-  putU32(bytes, offset + 44, byteLength - BATCH_HEADER_BYTES);
-}
-
 /** Encodes the no-op batch that a new leader appends first (R11). The batch occupies `count` indexes of the log. */
 export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
   encodeBatch({ ...place, kind: 'noop', count, section: EMPTY_ENTRY });
@@ -283,14 +234,6 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   return kind === 'configuration' ? Object.assign(batch, { configuration: readLoggedConfiguration(batch) }) : batch;
 }
 
-/** Reads a batch's first index and entry count. Verifies no checksum. Throws BAD_BATCH if no batch is at `offset`. */
-function readBatchPlace(bytes: Uint8Array, offset: number): Pick<BatchHeader, 'firstIndex' | 'count'> {
-  if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('its header is truncated');
-  const view = new DataView(bytes.buffer, bytes.byteOffset + offset, BATCH_HEADER_BYTES);
-  if (view.getUint32(0, true) !== MAGIC) throw badBatch('its magic number is wrong');
-  return { firstIndex: view.getUint32(24, true) + view.getUint32(28, true) * TWO_32, count: view.getUint32(40, true) };
-}
-
 /** Decodes consecutive batches that together fill `bytes`. The results are views of `bytes`. Throws BAD_BATCH. */
 export function decodeBatches(bytes: Uint8Array): Batch[] {
   const batches: Batch[] = [];
@@ -348,8 +291,6 @@ function asBadBatch<T>(read: () => T): T {
   }
 }
 
-const badBatch = (why: string): ScriptoriumError => new ScriptoriumError('BAD_BATCH', `bad batch: ${why}`);
-
 /**
  * Checks that `batches` follow the entry `prev` and each other without gaps, and that their terms never decrease (N20).
  * Throws BAD_FRAME otherwise. If `prev` is null, the first batch may begin anywhere. Returns the id of the last entry.
@@ -385,52 +326,4 @@ export function cutBatch(batch: Batch, index: Index): Batch {
     end += ENTRY_HEADER_BYTES + entryLength(section, end);
   }
   return encodeBatch({ ...batch, count, section: section.subarray(0, end) });
-}
-
-/** Reads the entries of consecutive batches without copying them. The journal has verified the checksums. */
-export class BatchCursor {
-  readonly #bytes: Uint8Array;
-  #offset = 0;
-  /**
-   * The offset at which the current batch ends. Truncated entries may remain before this offset: if a log was truncated
-   * inside a batch, the journal returns the whole batch and only lowers the count in the header.
-   */
-  #end = 0;
-  /** Number of entries in the current batch that have not been returned yet. */
-  #left = 0;
-  #index = 0;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
-  }
-
-  /** Index of the entry that `next` returned last. */
-  get index(): number {
-    return this.#index;
-  }
-
-  /** Returns a view of the next entry, or null at the end. Throws BAD_BATCH if an entry extends past the input. */
-  next(): Uint8Array | null {
-    while (this.#left === 0) {
-      this.#offset = this.#end;
-      if (this.#offset === this.#bytes.length) return null;
-      this.#enterBatch();
-    }
-    const length = entryLength(this.#bytes, this.#offset);
-    if (length < 0) throw new ScriptoriumError('BAD_BATCH', 'an entry extends past the end of the data that was read');
-    const start = commandStart(this.#bytes, this.#offset);
-    this.#offset += ENTRY_HEADER_BYTES + length;
-    this.#left -= 1;
-    this.#index += 1;
-    return this.#bytes.subarray(start, this.#offset);
-  }
-
-  #enterBatch(): void {
-    const { firstIndex, count } = readBatchPlace(this.#bytes, this.#offset);
-    const hasCommands = !isBulk(KINDS[this.#bytes[this.#offset + KIND_OFFSET]!]!);
-    this.#end += BATCH_HEADER_BYTES + u32At(this.#bytes, this.#offset + SECTION_BYTES_OFFSET);
-    this.#offset += BATCH_HEADER_BYTES;
-    this.#index = firstIndex - 1;
-    this.#left = hasCommands ? count : 0;
-  }
 }

@@ -108,7 +108,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     (void)queue_->TakeSubmitted();  // Discards the writes that probed the write mode.
     if (bug_ == Bug::kTears) CutDamagedTail();
     Napi::Object log;
-    journal_->VisitSublog(0, [&](const Sublog& sublog) { log = addon::ToObject(info.Env(), sublog); });
+    journal_->VisitSublog(0, [&](const Sublog& sublog) { log = addon::ToObject(info.Env(), sublog.Summary()); });
     return log;
   }
 

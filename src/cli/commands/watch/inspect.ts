@@ -1,13 +1,14 @@
 /** `inspect`: shows the contents of a scribe's journal. Only reads files, so the scribe may be running. */
 import { type InspectReport, inspectDirectory } from '../../../storage/journal-tools.ts';
 import { CLUSTER_SUBLOG, DURABLE_LOG_OWNER } from '../../../storage/journal-types.ts';
+import { describeRange } from '../../../storage/log-reader.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatCount, formatTable, print, printJson } from '../../output.ts';
 
 const options = {
-  dir: directoryPath({ description: "A scribe's directory." }),
+  dir: directoryPath({ description: 'The directory of a scribe or of a DurableLog.' }),
   blocks: integer({
     description: 'How many of the newest blocks to list.',
     defaultValue: 10,
@@ -106,6 +107,7 @@ function printFound(found: InspectReport): void {
     ]);
     print(`\n${formatTable([['damaged: sublog', 'from', 'to', 'segment', 'offset'], ...damageRows])}`);
   }
+  for (const range of found.lost) print(`a repair has marked ${describeRange(range)} as lost`);
   if (blocks.length === 0) return;
   const blockRows = blocks.map((block) => [
     block.segment,

@@ -9,7 +9,7 @@ import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { contactsOfShards, findShards } from '../../../ops/operator/control/shard-contacts.ts';
 import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { type VerifiedBlobs, verifyBlobs } from '../../../ops/operator/offline/offline-data-blobs.ts';
-import { type InspectReport, planRepair } from '../../../storage/journal-tools.ts';
+import { type InspectReport, planFileRepairs } from '../../../storage/journal-tools.ts';
 import { DURABLE_LOG_OWNER } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath } from '../../options/options.ts';
@@ -42,12 +42,12 @@ function printBlobs({ held, damaged, archived }: VerifiedBlobs): void {
 /** A running scribe may have been rewriting a segment's header, so only those count that are still damaged. */
 async function damagedHeadersIn(directory: string, suspects: readonly string[]): Promise<readonly string[]> {
   if (suspects.length === 0) return [];
-  return (await planRepair(directory)).headers.filter((name) => suspects.includes(name));
+  return (await planFileRepairs(directory)).headers.filter((name) => suspects.includes(name));
 }
 
 /** Checks the journal and the blobs of one scribe, and prints the result. Returns false if it finds a fault. */
 async function verifyDirectory(directory: string, asJson: boolean): Promise<boolean> {
-  const found = await planRepair(directory);
+  const found = await planFileRepairs(directory);
   const headers = await damagedHeadersIn(directory, found.headers);
   const { verdict, report, failure, damage } = found;
   const blobs = await verifyBlobsBeside(directory, found);

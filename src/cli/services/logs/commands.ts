@@ -1,6 +1,7 @@
 /**
  * The commands `log append | read | follow | list | trim | dead-letters | retry`, which give shell pipelines access to
- * named logs. Only data goes to standard output. This file also defines the command `release`, which lets records
+ * named logs, and `log print`, which does the same for a `DurableLog`. Only data goes to standard output.
+ * This file also defines the command `release`, which lets records
  * expire again after a restore with `--hold`.
  */
 
@@ -9,16 +10,17 @@ import { pipeline } from 'node:stream/promises';
 import type { FollowOptions, NamedLog } from '../../../apps/logs/client/named-log.ts';
 import type { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { NAME } from '../../../apps/logs/format/operations.ts';
-import type { LogRecord } from '../../../apps/logs/format/queries.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
-import { defineCommand } from '../../command.ts';
-import { badOption, choice, integer, type Settings, text, toggle } from '../../options/options.ts';
+import { DurableLog } from '../../../storage/durable-log.ts';
+import { describeRange, type EntryRange } from '../../../storage/log-reader.ts';
+import { defineCommand, EXIT } from '../../command.ts';
+import { badOption, choice, directoryPath, integer, type Settings, text, toggle } from '../../options/options.ts';
 import { shardContacts } from '../../options/shards.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printAll, printJson } from '../../output.ts';
 import { withLogs } from './reach-logs.ts';
-import { contentOf, encodeRecord, FORMATS, type Format, RecordDecoder } from './record-formats.ts';
+import { contentOf, encodeRecord, FORMATS, type Format, type Printed, RecordDecoder } from './record-formats.ts';
 
 const BATCH_BYTES = 512 * 1024;
 /** The maximum number of bytes that a record adds to a batch, in addition to its content. */
@@ -110,6 +112,7 @@ const index = (description: string) =>
 
 const log = logName({ description: 'Name of the log.' });
 const fromIndex = index('Index of the first record to print; by default the oldest.');
+const limit = integer({ description: 'Maximum number of records to print.', minimum: 1, maximum: 2 ** 32 - 1 });
 const afterRecord = text({
   placeholder: 'logId:index',
   rule: 'the logId and the index of a record, as --format json prints them',
@@ -151,7 +154,7 @@ async function existing(logs: NamedLogs, name: string): Promise<NamedLog> {
  * Returns a function that encodes a record for standard output. In the format `lines`, a record with a line feed looks
  * like several records, so the function warns about the first such record.
  */
-function printerOf(chosen: Format): (name: string, record: LogRecord) => readonly Uint8Array[] {
+function printerOf(chosen: Format): (name: string | number, record: Printed) => readonly Uint8Array[] {
   let hasWarned = chosen !== 'lines';
   return (name, record) => {
     if (!hasWarned && record.bytes.includes(0x0a)) {
@@ -195,11 +198,7 @@ const read = defineCommand({
     log,
     fromIndex,
     afterRecord,
-    limit: integer({
-      description: 'Maximum number of records to print.',
-      minimum: 1,
-      maximum: 2 ** 32 - 1,
-    }),
+    limit,
     format,
     ...shardContacts,
   },
@@ -244,6 +243,47 @@ const follow = defineCommand({
       const records = (signal: AbortSignal) => logs.log(name).follow({ ...startOf(settings), signal });
       await printAll(process.stdout, records, (record) => printer(name, record));
     });
+  },
+});
+
+const printDirectory = defineCommand({
+  parent,
+  name: 'print',
+  summary: 'print the entries of a DurableLog, also while another process writes to it',
+  examples: ['--dir data/stock', '--dir data/stock --sublog 7 --follow --format json'],
+  options: {
+    dir: directoryPath({ description: 'The directory of the DurableLog.' }),
+    sublog: integer({
+      description: 'The number of the log in the directory.',
+      defaultValue: 0,
+      minimum: 0,
+      maximum: 2 ** 52 - 1,
+    }),
+    fromIndex,
+    limit,
+    follow: toggle({ description: 'Wait for new entries at the end of the log.' }),
+    format,
+  },
+  async run({ dir, sublog, fromIndex: from, limit, follow, format }) {
+    if (dir === undefined) throw badOption('--dir is needed');
+    if (follow && limit !== undefined) throw badOption('--follow cannot be combined with --limit');
+    await using all = await DurableLog.openReadOnly({ directory: dir });
+    if (sublog !== 0 && !follow && !all.sublogs().includes(sublog))
+      throw badOption(`${dir} has no log ${sublog}; \`scriptorium inspect --dir ${dir}\` lists its logs`);
+    const found = all.sublog(sublog);
+    if (found.snapshot !== null)
+      note(`the entries up to ${found.snapshot.index} are replaced by a snapshot, which is not printed`);
+    let exitCode: number = EXIT.done;
+    const onLost = (range: EntryRange): void => {
+      note(`a repair has marked ${describeRange(range)} as lost`);
+      exitCode = EXIT.foundWrong;
+    };
+    const start = { ...(from && { from }), onLost };
+    const entries = (signal: AbortSignal) =>
+      follow ? found.follow({ ...start, signal }) : found.read({ ...start, ...(limit && { limit }) });
+    const printer = printerOf(format);
+    await printAll(process.stdout, entries, (entry) => printer(sublog, entry));
+    return exitCode;
   },
 });
 
@@ -387,4 +427,4 @@ export const release = defineCommand({
     }),
 });
 
-export const LOG_COMMANDS = [append, read, follow, list, trim, deadLetters, retry];
+export const LOG_COMMANDS = [append, read, follow, list, trim, deadLetters, retry, printDirectory];

@@ -27,8 +27,11 @@ const MAX_UNIT_BYTES = { lines: MAX_RECORD_BYTES, json: 7 * MAX_RECORD_BYTES, bi
 export const contentOf = (bytes: Uint8Array): { text: string } | { base64: string } =>
   isUtf8(bytes) ? { text: asBuffer(bytes).toString() } : { base64: asBuffer(bytes).toString('base64') };
 
-/** Encodes a record of the log named `log`. Returns buffers to be written in order, which avoids copying the record. */
-export function encodeRecord(format: Format, log: string, record: LogRecord): readonly Uint8Array[] {
+/** A record of a named log, or an entry of a `DurableLog`, which has only an index and bytes. */
+export type Printed = Pick<LogRecord, 'index' | 'bytes'> & Partial<LogRecord>;
+
+/** Encodes a record of the log with the name or number `log`. Returns buffers to be written in order, which avoids copying the record. */
+export function encodeRecord(format: Format, log: string | number, record: Printed): readonly Uint8Array[] {
   const { logId, index, timestampMillis, bytes } = record;
   if (format === 'lines') return [bytes, NEWLINE];
   if (format === 'binary') {

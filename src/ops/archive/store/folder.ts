@@ -7,7 +7,7 @@ import { mkdir, open, opendir, readdir, rename, rm, stat } from 'node:fs/promise
 import { dirname, join } from 'node:path';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
-import { syncFolderIfSupported } from '../../../storage/blobs/new-file.ts';
+import { syncFolderIfSupported } from '../../../storage/sync-file.ts';
 import { FileWriter } from './file-writer.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';

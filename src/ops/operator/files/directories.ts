@@ -8,9 +8,8 @@ import { chmod, chown, link, mkdir, open, readdir, rename, rm, stat, writeFile }
 import { dirname, join } from 'node:path';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { BLOBS_FOLDER } from '../../../storage/blobs/folder.ts';
-import { syncFolder, syncFolderIfSupported } from '../../../storage/blobs/new-file.ts';
 import { cannotMake, codeOf, isUnsupported } from '../../../storage/file-errors.ts';
-import { syncFile } from '../../../storage/sync-file.ts';
+import { syncFile, syncFolder, syncFolderIfSupported } from '../../../storage/sync-file.ts';
 
 type Content = string | AsyncIterable<Uint8Array>;
 

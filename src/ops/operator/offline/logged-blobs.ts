@@ -43,7 +43,7 @@ function readOnce(directory: string, scribeId: string, shard: number): Promise<L
     const runs: Run[] = [];
     let coldThrough = 0;
     for (let next = (log?.logStart.index ?? 0) + 1; next <= (log?.tail.index ?? 0); )
-      for (const batch of decodeBatches(await view.read(shard, next, READ_BYTES, false, true))) {
+      for (const batch of decodeBatches(await view.read(shard, next, READ_BYTES, undefined, true))) {
         const { kind, place, configuration, firstIndex: index } = batch;
         coldThrough = Math.max(coldThrough, configuration?.coldThrough ?? 0);
         if (kind === 'outOfLineValue' && place !== undefined && place.length > 0) {

@@ -5,7 +5,8 @@ import { crc32c, type NativeJournal, type NativeView } from '../../../../src/bas
 import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/base/addon/values.ts';
 import type { FastPathGrant, FastPathProgress } from '../../../../src/core/effects.ts';
 import { isDeletedSublog } from '../../../../src/storage/journal.ts';
-import { BATCH_HEADER_BYTES, decodeBatch } from '../../../../src/wire/batch/batch.ts';
+import { decodeBatch } from '../../../../src/wire/batch/batch.ts';
+import { BATCH_HEADER_BYTES } from '../../../../src/wire/batch/envelope.ts';
 import { type FastPathEffects, intactBatches, SteppedFastPath } from '../../stepped-fast-path.ts';
 import { Disk, Logs, OUT_OF_LINE_VALUE, SEGMENT_BYTES } from './disk.ts';
 import { type Log, nativeError, type StoredBatch } from './log.ts';
@@ -37,6 +38,8 @@ interface Formatted extends JournalIdentity {
   readonly hardState?: { readonly sublog: number; readonly term: number };
 }
 
+type OnlyForDurableLog = 'apply' | 'extent' | 'beginPass' | 'readPass' | 'markLost' | 'holdSegments';
+
 /** The calls of the addon that reach a disk. */
 export const journalsOf = (owner: Process): object => ({
   async format({ directory, clusterId, scribeId, storageUuid, genesis, hardState }: Formatted): Promise<void> {
@@ -46,7 +49,7 @@ export const journalsOf = (owner: Process): object => ({
     if (hardState !== undefined) disk.durable.of(hardState.sublog).hardState = { term: hardState.term, votedFor: null };
     owner.world.disks.set(directory, disk);
   },
-  NativeView: class implements NativeView {
+  NativeView: class implements Pick<NativeView, 'open' | 'read' | 'close'> {
     #logs = new Logs();
 
     async open(directory: string): ReturnType<NativeView['open']> {
@@ -109,7 +112,7 @@ const rangeOf = ({ sublog, from, to }: StoredBatch): DamagedRange => ({
   offset: null,
 });
 
-class Journal implements Omit<NativeJournal, 'apply' | 'readThrough'> {
+class Journal implements Omit<NativeJournal, OnlyForDurableLog> {
   readonly #owner: Process;
   readonly #disk: Disk;
   readonly #listeners: Listeners;
