@@ -16,7 +16,7 @@ export interface Answer {
   readonly kind?: 'maximum' | 'within-p99' | 'queue-depth-1' | 'written' | 'read';
   /** The number of calls behind a latency. Absent for other units. */
   readonly samples?: number;
-  readonly unit: 'writes/s' | 'bytes/s' | 'µs';
+  readonly unit: 'writes/s' | 'entries/s' | 'bytes/s' | 'µs';
   readonly value: number;
   /**
    * The 95 % confidence interval of `value`. For a rate within the p99, it runs from a clear pass to an overload instead.
@@ -58,7 +58,11 @@ export function rangeOf(value: number, seconds: readonly number[]): Answer['rang
 }
 
 /** Makes an answer from one metric of a measured load. */
-export function answerOf(name: string, metric: 'writes/s' | 'bytes/s' | 'p50' | 'p99', step: BenchReport): Answer {
+export function answerOf(
+  name: string,
+  metric: Exclude<Answer['unit'], 'µs'> | 'p50' | 'p99',
+  step: BenchReport,
+): Answer {
   const { time, load, result, limit } = step;
   const isLatency = metric === 'p50' || metric === 'p99';
   const value = isLatency

@@ -20,6 +20,7 @@ import { driveName, type Hardware, lastOfQuorum, type ScribeHardware, sharersOf 
 import type { LoadOptions } from '../load/load.ts';
 import { faultsOf, type Recorded } from '../load/recorder.ts';
 import type { ThreadUse, Utilization } from '../load/utilization.ts';
+import { isReading } from '../load/workload.ts';
 
 /** For each kind of limit, its name in reports and its remedy. */
 const KINDS = {
@@ -252,7 +253,7 @@ export function limitOf(step: Measured, hardware: Hardware): Limit {
   const threads = limitsOnWritePath(step, hardware, saturatedThreads);
   const computing = threads.length > 0 ? threads : limitsOnWritePath(step, hardware, fullProcessors);
   // The disks and links were measured only for writes, so those measurements say nothing about a read load.
-  if (load.workload === 'read') return agreed(computing) ?? limit('unknown', 'no processor was used up');
+  if (isReading(load.workload)) return agreed(computing) ?? limit('unknown', 'no processor was used up');
   const full = fullBandwidths(step, hardware);
   const found = agreed([...computing, ...(full.length > 0 ? full : longWaits(step, hardware))]);
   if (found?.kind.startsWith('link') && hardware.hosts.length === 1)

@@ -9,6 +9,7 @@ import type { Table } from '../../ops/web/report-page.ts';
 import { type Hardware, onePerDrive, quorumDisk, sharersOf } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { MIN_SAMPLES } from '../load/noise.ts';
+import { isReading } from '../load/workload.ts';
 import { costTable } from '../machine/costs.ts';
 import type { Answer } from './answer.ts';
 import { aloneTable, hostsTable } from './host-tables.ts';
@@ -84,7 +85,7 @@ export function resultsTable(run: BenchRun): Table {
   return {
     title: 'Results',
     ...(batch > 1 && {
-      note: `${batch}× is ${batch} writes per call. IOPS count writes; queue depth and samples, calls.`,
+      note: `${batch}× is ${batch} entries per call. IOPS count entries; queue depth and samples, calls.`,
     }),
     head: ['', 'block\nsize', 'queue\ndepth', 'IOPS', 'MiB/s', 'p50', 'p99', 'samples'],
     rows: isFixed(run) ? run.steps.flatMap((step) => fixedRows(run, step)) : searched.map((it) => searchRow(run, it)),
@@ -113,7 +114,7 @@ function tailRow(name: string, { load, result, utilization }: BenchReport, hardw
 
 /** Returns the write loads from which the run's headline results come. */
 export const writesOf = (run: BenchRun): BenchReport[] =>
-  answeringSteps(run).filter(({ load }) => load.workload !== 'read');
+  answeringSteps(run).filter(({ load }) => !isReading(load.workload));
 
 const tailsTable = (run: BenchRun): Table => ({
   title: 'The slowest calls, and the work of a disk',
@@ -170,12 +171,14 @@ const LOADS: Readonly<Record<WorkloadName, string>> = {
   machine: 'Your commands',
   journal: 'Durable appends',
   read: 'Reads of the log',
+  get: 'Reads at random',
+  scan: 'Reads in order',
 };
 
 /** Says in a few words what was written, and to how many drives. */
 export function subjectOf({ steps, hardware, environment: { scribes } }: BenchRun): string {
   const { workload, mode } = steps[0]!.load;
-  if (scribes === null) return `${LOADS[workload]} to ${mode}`;
+  if (scribes === null) return `${LOADS[workload]} ${isReading(workload) ? 'from' : 'to'} ${mode}`;
   const isShared = hardware.scribes.some((it) => sharersOf(hardware, it).length > 1);
   const drives = isShared ? ` that share ${formatCounted(onePerDrive(hardware).length, 'drive')}` : '';
   return `${LOADS[workload]} to ${formatCounted(scribes, 'scribe')}${drives}`;

@@ -19,6 +19,7 @@ import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { faultsOf } from '../load/recorder.ts';
 import type { MeasuredSystem, Subject } from '../load/subject.ts';
+import { isReading } from '../load/workload.ts';
 import type { MachineCosts } from '../machine/costs.ts';
 import { type Answer, answerOf } from './answer.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
@@ -115,7 +116,11 @@ export const fixedLoads =
         ...answerOf(`Latency, ${it}: ${name}`, it, report),
         limit: null,
       }));
-      const throughput = answerOf(`Throughput: ${name}`, 'writes/s', report);
+      const throughput = answerOf(
+        `Throughput: ${name}`,
+        isReading(report.load.workload) ? 'entries/s' : 'writes/s',
+        report,
+      );
       run.answers.push(isKeptUp(report) ? { ...throughput, limit: null } : throughput, ...latencies);
     }
   };

@@ -21,6 +21,7 @@ import { driveName, freshSegmentsOf, onePerDrive, quorumDisk } from '../load/har
 import { doubtsAbout, doubtsAboutSamples, isRepeatable } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { absencesIn } from '../load/utilization.ts';
+import { isReading } from '../load/workload.ts';
 import { refusalsOf } from '../machine/costs.ts';
 import { describeErrors } from '../machine/errors.ts';
 import type { Answer } from './answer.ts';
@@ -150,6 +151,8 @@ function verdictOf(run: BenchRun): Tile {
   const why = `${formatCounted(doubts, 'reason')} above`;
   if (doubts > 0) return { label, value: '! Figures in doubt', note: clauses(why, found), health: 'warning' };
   if (found !== '') return { label, value: '✓ Verified', note: found, health: 'good' };
+  if (run.steps.every(({ load }) => isReading(load.workload)))
+    return { label, value: '✓ No errors', note: 'every read has returned the entry that it asked for', health: 'good' };
   const writes = sum(run.steps.map(({ load, result }) => (load.workload === 'read' ? 0 : result.acknowledged)));
   return { label, value: '✓ No errors', note: `${formatCounted(writes, 'write')} acknowledged`, health: 'good' };
 }
@@ -181,7 +184,7 @@ function answerTile(run: BenchRun, answer: Answer): Tile {
   const ofLatency = [kind === 'queue-depth-1' && 'p50', formatCounted(samples ?? 0, 'sample')];
   const ofRate = [
     kind === 'within-p99' && `p99 ≤ ${formatMicros(run.p99Micros!)}`,
-    value > 0 && unit === 'writes/s' && formatSpeed(value * blockSize),
+    value > 0 && (unit === 'writes/s' || unit === 'entries/s') && formatSpeed(value * blockSize),
     `block size ${formatSize(blockSize)}`,
     value > 0 && `queue depth ${depthOf(step)}`,
     batch > 1 && kind === undefined && `${batch} per call`,

@@ -8,6 +8,9 @@ import { Values, writeDigits } from './values.ts';
 
 export const KEYS = 10_000;
 
+/** True for the workloads that mainly read. `read` is the part of a search that reads its own log back. */
+export const isReading = (workload: string): boolean => ['read', 'get', 'scan'].includes(workload);
+
 const digits = (value: number, count: number): string => String(value).padStart(count, '0');
 export const keyOf = (prefix: string, sequence: number): string => `${prefix}${digits(sequence % KEYS, 4)}`;
 

@@ -28,9 +28,10 @@ import type { WorkloadName } from '../../../tools/bench/report.ts';
 import { type BenchRun, fixedLoads, type Plan, runPlan, type Step } from '../../../tools/bench/run.ts';
 import { runPageOf } from '../../../tools/bench/run-page.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
-import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
+import { journalReadSubject, journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
 import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
+import type { Reads } from '../../../tools/bench/subjects/reads.ts';
 import { Unavailable } from '../../../tools/bench/subjects/store.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
 import { failureOf } from '../../../tools/bench/summary.ts';
@@ -81,6 +82,8 @@ const p99Of = (time = '50ms'): number | undefined => parseGoal(`p99<${time}`)?.b
 /** The values of `--against`: other stores, and the same temporary cluster with uWebSockets.js. */
 const RIVALS = [...OTHERS, 'uws'];
 
+const MAX_BATCH = 10_000;
+
 const options = {
   p99: text({ placeholder: 'time', rule: 'a time like 5ms or 800us', test: (time) => p99Of(time) !== undefined })({
     description: 'Find the highest rate at which 99 % of the calls are answered within this time; by default 50ms.',
@@ -98,9 +101,15 @@ const options = {
     description:
       'append: commands that the state machine only counts; synthetic: entries that no state machine sees; set: ' +
       'commands to the key-value store; kv: SET through the Redis protocol; journal: the storage alone, without a ' +
-      'cluster; auto: `set` with --against, `synthetic` for a running cluster, otherwise `append`.',
+      'cluster; get and scan: reads of that storage, at random or in order; auto: `set` with --against, `synthetic` for a running cluster, otherwise `append`.',
     defaultValue: 'auto',
-    choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal'],
+    choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal', 'get', 'scan'],
+  }),
+  writePercent: integer({
+    description: 'For --workload get or scan: how many of 100 calls append instead of reading.',
+    defaultValue: 0,
+    minimum: 0,
+    maximum: 99,
   }),
   ...machineOptions,
   ...clusterContacts,
@@ -128,9 +137,9 @@ const options = {
       'several numbers, each is measured in turn.',
   }),
   batch: integers({
-    description: 'Commands per call; by default 1, and the search also tries 32.',
+    description: 'Commands per call; by default 1, and the search also tries 32. A scan reads 10,000 entries per call.',
     minimum: 1,
-    maximum: 10_000,
+    maximum: MAX_BATCH,
   }),
   blockSize: integers({
     ...BLOCK_SIZE,
@@ -194,10 +203,21 @@ export async function checkSpace(directory: string): Promise<void> {
 }
 
 /**
- * True if the run measures fixed loads: the user has chosen them, or an option needs them (`--against`, `--reader`).
+ * True if the run measures fixed loads: the user has chosen them, or an option needs them (`--against`,
+ * `--reader`, a workload that reads).
  */
-const isFixed = ({ queueDepth, rate, against, reader, sustain: minutes }: BenchSettings): boolean =>
-  minutes === undefined && (queueDepth.length > 0 || rate !== undefined || against.length > 0 || reader);
+const isFixed = ({ queueDepth, rate, against, reader, workload, sustain: minutes }: BenchSettings): boolean =>
+  minutes === undefined &&
+  (queueDepth.length > 0 || rate !== undefined || against.length > 0 || reader || isRead(workload));
+
+const isRead = (workload: string): workload is Reads['workload'] => workload === 'get' || workload === 'scan';
+
+/** Returns what a read load does, or undefined if the load writes. */
+function readsOf(settings: BenchSettings): Reads | undefined {
+  const { workload, compressibility, writePercent } = settings;
+  if (!isRead(workload)) return undefined;
+  return { workload, compressibility, writePercent, blockSize: stepsOf(settings)[0]!.blockSize };
+}
 
 /**
  * Translates `--allow-log-growth` for `joinCluster`. On a running cluster, the benchmark's writes can take up space
@@ -220,6 +240,8 @@ function stepsOf(settings: BenchSettings): Step[] {
   const defaults = { queueDepth: [rate === null ? 512 : 16_384], batch: [1], blockSize: [256] };
   if (minutes !== undefined && takesLarge(workloadOf(settings)) && settings.blockSize.length === 0)
     Object.assign(defaults, { queueDepth: [LARGE.queueDepth], blockSize: [LARGE.blockSize] });
+  else if (settings.workload === 'scan') Object.assign(defaults, { queueDepth: [1], batch: [MAX_BATCH] });
+  else if (settings.workload === 'get' && rate === null) defaults.queueDepth = [1, 32];
   else if (isFixed(settings) && rate === null) defaults.queueDepth.unshift(1);
   else if (minutes === undefined && rate === null && Math.max(...settings.blockSize) <= 4096) defaults.batch.push(32);
   const all = (name: keyof typeof defaults): number[] => [
@@ -280,7 +302,13 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const joined = isJoined(settings);
   const verify = isVerified(settings);
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
-  if (workload === 'journal') return journalSubject({ parentDirectory, allowBuffered: settings.allowBuffered, verify });
+  const journal = { parentDirectory, allowBuffered: settings.allowBuffered, verify };
+  const reads = readsOf(settings);
+  if (reads !== undefined) {
+    note('bench: filling the log that will be read');
+    return journalReadSubject(journal, reads);
+  }
+  if (workload === 'journal') return journalSubject(journal);
   if (redis !== undefined) {
     // Measure a disk only if --dir is given, because we cannot tell which disk a running server uses.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
@@ -338,7 +366,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
 
 /** Starts a second temporary cluster, which differs from the first only in its transport. */
 async function openWithUws(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
-  if (isJoined(settings) || settings.mode === 'nodes' || settings.workload === 'journal')
+  if (isJoined(settings) || settings.mode === 'nodes' || settings.workload === 'journal' || isRead(settings.workload))
     throw new Unavailable('uWebSockets.js serves only a temporary cluster of separate scribes and workers');
   const second = { ...settings, transport: 'uws', basePort: await reservePortBlock() } as const;
   return { ...(await openSubject(second, parentDirectory, context)), mode: 'uws' };
@@ -350,7 +378,9 @@ async function openOthers(settings: BenchSettings, parentDirectory: string, cont
   for (const name of new Set(settings.against)) {
     try {
       const opening =
-        name === 'uws' ? openWithUws(settings, parentDirectory, context) : openOther(name as Other, parentDirectory);
+        name === 'uws'
+          ? openWithUws(settings, parentDirectory, context)
+          : openOther(name as Other, parentDirectory, readsOf(settings));
       others.push(await opening);
     } catch (error) {
       if (!(error instanceof Unavailable) && !isScriptoriumError(error)) {
@@ -404,7 +434,19 @@ async function check(settings: BenchSettings): Promise<void> {
     throw badOption(
       '--shards needs a temporary cluster and --workload append or set, and cannot be combined with --reader',
     );
+  if (isRead(workload) && (blockSize.length > 1 || settings.sustain !== undefined || reader || verify === 'always'))
+    throw badOption(`--workload ${workload} takes one --block-size, and not --sustain, --reader or --verify always`);
+  if (!isRead(workload) && settings.writePercent > 0)
+    throw badOption('--write-percent requires --workload get or scan');
   checkPlan(settings);
+  // Calls that only read have no size limit.
+  if (!isRead(workload) || settings.writePercent > 0) checkCalls(settings);
+  await checkWritable([settings.html, settings.out, settings.hlog]);
+}
+
+function checkCalls(settings: BenchSettings): void {
+  const { verify } = settings;
+  const workload = workloadOf(settings);
   for (const { batch, blockSize, queueDepth } of stepsOf(settings)) {
     if (verify === 'always' && workload === 'kv' && batch * queueDepth > KEYS)
       throw badOption(`--verify always with --workload kv requires --queue-depth times --batch to be at most ${KEYS}`);
@@ -414,7 +456,6 @@ async function check(settings: BenchSettings): Promise<void> {
       throw isScriptoriumError(error) ? badOption(`--batch with --block-size: ${error.message}`) : error;
     }
   }
-  await checkWritable([settings.html, settings.out, settings.hlog]);
 }
 
 /** Rejects if one of the report files cannot be written. Undefined entries are skipped. */
@@ -472,7 +513,7 @@ async function measureMachine(
  */
 export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
   const parentDirectory = settings.dir ?? defaultScratchParent();
-  if (!isFixed(settings) && !isJoined(settings)) await checkSpace(parentDirectory);
+  if ((!isFixed(settings) || isRead(settings.workload)) && !isJoined(settings)) await checkSpace(parentDirectory);
   const machine = await machineOf(settings);
   if (machine !== null) return await measureMachine(machine, settings, parentDirectory, context);
   const subject = await openSubject(settings, parentDirectory, context);

@@ -1,14 +1,15 @@
-/** A benchmark subject that appends to a `DurableLog` in this process, without a network or a state machine. */
+/** A benchmark subject that appends to a `DurableLog`, or reads one, in this process, without a network or a state machine. */
 
 import { join } from 'node:path';
 import { DurableLog } from '../../../journal.ts';
 import { openInScratchDirectory } from '../../../storage/scratch-directory.ts';
 import type { Settings } from '../../../wire/client-protocol.ts';
 import { LOCAL_LOG } from '../../load/hardware.ts';
-import { type Calls, ownReading, type Subject } from '../../load/subject.ts';
+import { type Calls, type MeasuredSystem, ownReading, type Subject } from '../../load/subject.ts';
 import type { Reading } from '../../load/utilization.ts';
 import { appendWorkload } from '../../load/workload.ts';
 import { UNOBSERVED } from './kv.ts';
+import { type ReadableStore, type Reads, readTargets } from './reads.ts';
 import { Written } from './written.ts';
 
 const TRIM_MILLIS = 50;
@@ -30,6 +31,44 @@ type JournalSubject = Subject & { reopen(limits: Settings): Promise<void> };
 export const journalSubject = (options: JournalOptions): Promise<JournalSubject> =>
   openInScratchDirectory(options.parentDirectory, (directory) => openIn(directory, options));
 
+/** A subject for a read load. The calls that write go to a second log in the directory, which is trimmed. */
+export const journalReadSubject = (
+  { parentDirectory, allowBuffered }: JournalOptions,
+  reads: Reads,
+): Promise<Subject> =>
+  openInScratchDirectory(parentDirectory, async (directory) => {
+    const log = await DurableLog.open({ directory: join(directory, 'log'), create: true, allowBuffered });
+    const written = log.sublog(1);
+    const timer = setInterval(() => written.truncatePrefix(written.lastIndex).catch(() => {}), TRIM_MILLIS);
+    const close = (): Promise<void> => {
+      clearInterval(timer);
+      return log.close();
+    };
+    const store: ReadableStore = {
+      append: (entries) => log.appendBatch(entries),
+      get: (index) => log.get(index),
+      async scan(from, limit, visit) {
+        for await (const { bytes } of log.read({ from, limit })) visit(bytes);
+      },
+    };
+    const target = await readTargets(store, reads, (entries) => written.appendBatch(entries)).catch((error: unknown) =>
+      close().then(() => Promise.reject(error)),
+    );
+    return { mode: 'DurableLog', system: systemOf(() => log, directory), target, readBack: async () => null, close };
+  });
+
+function systemOf(log: () => DurableLog, directory: string): MeasuredSystem {
+  const { directIo, writeMode } = log().stats();
+  return {
+    ...UNOBSERVED,
+    transport: 'none',
+    directIo,
+    writeMode,
+    directory,
+    readings: async () => [journalReading(log())],
+  };
+}
+
 /** Reads the resource counters of this process, which both makes the load and writes `log`. */
 export function journalReading(log: DurableLog): Reading {
   const { syncs, blockBytes: bytes } = log.stats();
@@ -50,16 +89,10 @@ async function openIn(directory: string, { allowBuffered, verify }: JournalOptio
     if (isOpen && !verify && scans === 0) trimming = log.truncatePrefix(Math.min(log.lastIndex, readIndex));
   }, TRIM_MILLIS);
   const written = new Written();
-  const { directIo, writeMode } = log.stats();
   return {
     mode: 'DurableLog',
     system: {
-      ...UNOBSERVED,
-      transport: 'none',
-      directIo,
-      writeMode,
-      directory,
-      readings: async () => [journalReading(log)],
+      ...systemOf(() => log, directory),
       async *scan() {
         scans += 1;
         try {

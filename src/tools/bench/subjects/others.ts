@@ -17,6 +17,7 @@ import { appendWorkload } from '../../load/workload.ts';
 import { startEtcd } from './etcd.ts';
 import { startServer, whenStarted } from './foreign-server.ts';
 import { keyValueSubject, UNOBSERVED } from './kv.ts';
+import { type Reads, readTargets } from './reads.ts';
 import { GroupCommitStore, type StoreKind, Unavailable } from './store.ts';
 
 const require = createRequire(import.meta.url);
@@ -33,6 +34,8 @@ function load<T>(name: string): T {
 interface LmdbDatabase {
   put(key: number, value: Uint8Array): Promise<boolean>;
   readonly flushed: Promise<unknown>;
+  get(key: number): Uint8Array | undefined;
+  getRange(range: { start: number; limit: number }): Iterable<{ readonly value: Uint8Array }>;
   close(): Promise<void>;
 }
 
@@ -47,6 +50,12 @@ const lmdb: StoreKind = {
       async append(entries) {
         await entries.map((entry) => database.put(next++, entry)).at(-1);
         await database.flushed;
+      },
+      reads: {
+        get: (index) => database.get(index),
+        scan(start, limit, visit) {
+          for (const { value } of database.getRange({ start, limit })) visit(value);
+        },
       },
       close: () => database.close(),
     };
@@ -81,10 +90,17 @@ const classicLevel: StoreKind = {
   },
 };
 
+interface SqliteStatement {
+  run(value: Uint8Array): unknown;
+  pluck(): SqliteStatement;
+  get(index: number): Uint8Array | undefined;
+  iterate(from: number, count: number): Iterable<Uint8Array>;
+}
+
 interface SqliteDatabase {
   pragma(text: string): unknown;
   exec(text: string): void;
-  prepare(text: string): { run(value: Uint8Array): unknown };
+  prepare(text: string): SqliteStatement;
   transaction(work: (entries: readonly Uint8Array[]) => void): (entries: readonly Uint8Array[]) => void;
   close(): void;
 }
@@ -132,7 +148,14 @@ const sqlite: StoreKind = {
     const commit = database.transaction((entries) => {
       for (const entry of entries) insert.run(entry);
     });
-    return new GroupCommitStore(commit, () => database.close());
+    const one = database.prepare('SELECT entry FROM log WHERE position = ?').pluck();
+    const range = database.prepare('SELECT entry FROM log WHERE position >= ? ORDER BY position LIMIT ?').pluck();
+    return new GroupCommitStore(commit, () => database.close(), {
+      get: (index) => one.get(index),
+      scan(from, count, visit) {
+        for (const entry of range.iterate(from, count)) visit(entry);
+      },
+    });
   },
 };
 
@@ -145,19 +168,21 @@ export type Other = (typeof OTHERS)[number];
  * Opens a store in a new directory below `parent`. Closing the store removes that directory. Throws Unavailable if the
  * store cannot be run on this machine.
  */
-export function openOther(name: Other, parent: string): Promise<Subject> {
-  return openInScratchDirectory<Subject>(parent, (directory) => {
+export async function openOther(name: Other, parent: string, reads?: Reads): Promise<Subject> {
+  if (reads !== undefined && name !== 'lmdb' && name !== 'sqlite')
+    throw new Unavailable('reads are compared only with lmdb and sqlite');
+  return await openInScratchDirectory<Subject>(parent, (directory) => {
     if (name === 'etcd') return startEtcd(directory);
-    return name === 'redis' ? startRedis(directory) : openStore(STORES[name], directory);
+    return name === 'redis' ? startRedis(directory) : openStore(STORES[name], directory, reads);
   });
 }
 
-async function openStore(kind: StoreKind, directory: string): Promise<Subject> {
+async function openStore(kind: StoreKind, directory: string, reads: Reads | undefined): Promise<Subject> {
   const store = await kind.open(join(directory, 'store'));
   // SQLite commits synchronously, so callers must yield to the event loop after each commit, or no timer would fire.
   // All callers wait for the same turn of the loop, so that their next entries share one commit.
   let turn: Promise<void> | null = null;
-  return {
+  const subject: Subject = {
     mode: kind.name,
     system: { ...UNOBSERVED, transport: 'none', directory },
     target({ batch, blockSize, compressibility }: Calls) {
@@ -180,6 +205,9 @@ async function openStore(kind: StoreKind, directory: string): Promise<Subject> {
     readBack: async () => null,
     close: () => store.close(),
   };
+  if (reads === undefined || store.reads === undefined) return subject;
+  const append = (entries: readonly Uint8Array[]) => store.append(entries);
+  return { ...subject, target: await readTargets({ ...store.reads, append }, reads, append) };
 }
 
 async function startRedis(directory: string): Promise<Subject> {

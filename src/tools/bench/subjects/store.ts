@@ -1,9 +1,11 @@
 /** Shared code for the embedded databases, such as SQLite, with which `bench --against` compares Scriptorium. */
 
+import type { ReadableStore } from './reads.ts';
+
 /** An embedded database that is used as an append-only log. */
-interface Store {
-  /** Resolves when all entries are durable. */
-  append(entries: readonly Uint8Array[]): Promise<unknown>;
+interface Store extends Pick<ReadableStore, 'append'> {
+  /** Absent if reads of this database are not measured. */
+  readonly reads?: Pick<ReadableStore, 'get' | 'scan'> | undefined;
   close(): Promise<void>;
 }
 
@@ -23,13 +25,15 @@ type Commit = (entries: readonly Uint8Array[]) => Promise<void> | void;
  * user of such a store would do the same, so a comparison without group commit would be unfair to the store.
  */
 export class GroupCommitStore implements Store {
+  readonly reads: Store['reads'];
   readonly #commit: Commit;
   readonly #end: () => Promise<void> | void;
   readonly #entries: Uint8Array[] = [];
   readonly #waiting: { resolve(): void; reject(error: unknown): void }[] = [];
   #running: Promise<void> | null = null;
 
-  constructor(commit: Commit, end: () => Promise<void> | void) {
+  constructor(commit: Commit, end: () => Promise<void> | void, reads?: Store['reads']) {
+    this.reads = reads;
     this.#commit = commit;
     this.#end = end;
   }
