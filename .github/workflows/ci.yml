@@ -99,6 +99,7 @@ jobs:
       - run: node scripts/sbom.mjs && npm pack --ignore-scripts
       - run: TARBALL=$(echo scriptorium-*.tgz) npm test -- e2e/install e2e/package-managers
       - run: npm pack --ignore-scripts --workspace packages/redis
+      - run: JOURNAL_TARBALL=$(node scripts/pack-journal.mjs) npm test -- e2e/install-journal
       - uses: actions/upload-artifact@v7
         with:
           name: package
@@ -131,3 +132,4 @@ jobs:
       # The file exists only if the tag names the version of the package.
       - run: npm publish "./scriptorium-${GITHUB_REF_NAME#v}.tgz" --provenance --access public
       - run: npm publish "./scriptorium-redis-${GITHUB_REF_NAME#v}.tgz" --provenance --access public
+      - run: npm publish "./scriptorium-journal-${GITHUB_REF_NAME#v}.tgz" --provenance --access public

@@ -14,8 +14,8 @@ import { asBuffer } from '../base/bytes.ts';
 import { isScriptoriumError } from '../base/errors.ts';
 import { copyOf } from '../base/unpinned.ts';
 import { BatchCursor } from '../wire/batch/batch-cursor.ts';
+import type { LogSource } from './log-source.ts';
 import { CutWatch, type LogState } from './log-state.ts';
-import type { LogSource } from './logs.ts';
 
 const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
 /** A read counts as at least this large, which also bounds the number of reads in flight. */

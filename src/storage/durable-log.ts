@@ -36,7 +36,8 @@ import {
 import { JournalView } from './journal-view.ts';
 import { describeRange, type LostOptions, readAll, type SublogEntry, wayOutOfDamage } from './log-reader.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
-import { type LogSource, Logs } from './logs.ts';
+import type { LogSource } from './log-source.ts';
+import { Logs } from './logs.ts';
 import { ReadOnlyLog } from './read-only-log.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { discardUnfinished, LogCountLimit, type SharedParts, Sublog } from './sublog.ts';

@@ -9,8 +9,9 @@ import { retry } from '../base/shortage.ts';
 import { translateErrors, translateErrorsAsync } from './journal-errors.ts';
 import { DURABLE_LOG_OWNER } from './journal-types.ts';
 import { visibleLogs } from './log-snapshots.ts';
+import type { LogSource } from './log-source.ts';
 import type { LogState, StateOf } from './log-state.ts';
-import { type LogSource, Logs } from './logs.ts';
+import { Logs } from './logs.ts';
 
 const UNUSED = { logStart: { index: 0, term: 0 }, tail: { index: 0, term: 0 } };
 /** While a reader waits, the pause between two looks doubles from the first of these times to the second. */

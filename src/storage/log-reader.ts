@@ -95,7 +95,7 @@ export interface LogSnapshot extends AsyncIterable<Buffer> {
   readonly byteLength: number;
   /**
    * Iterates over the pieces, like the snapshot itself, but can go on after pieces that a repair has marked as lost.
-   * @example for await (const piece of log.snapshot?.read({ onLost: console.warn }) ?? []) console.log(piece);
+   * @example const pieces = log.snapshot?.read({ onLost: (lost) => console.log('lost', lost) });
    */
   read(options?: LostOptions): AsyncGenerator<Buffer, void, undefined>;
 }

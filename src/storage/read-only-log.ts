@@ -51,7 +51,9 @@ export class ReadOnlyLog extends LogReader {
    * Moves all logs on to the present, so that they have every change that was acknowledged before this call. It reads
    * only what the writer has written since the last call. If the writer has already freed some of that, the directory
    * is opened anew, and iterations that are under way fail with RANGE_GONE.
-   * @example await log.refresh();
+   * @example
+   * await using reader = await DurableLog.openReadOnly({ directory: './orders' });
+   * await reader.refresh();
    * @throws CORRUPT, UNCERTAIN_TAIL, IO_ERROR, CLOSED; OVERLOADED as for `openReadOnly`.
    */
   refresh(): Promise<void> {

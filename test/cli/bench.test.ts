@@ -34,8 +34,8 @@ test('bench verifies every write and leaves only the requested reports behind', 
 test('bench reads a journal at random among writes, and in a scan', async () => {
   const flags = '--seconds 1 --warmup-seconds 0 --allow-buffered'.split(' ');
   const mixed = await succeed('bench', '--workload', 'get', '--write-percent', '10', '--queue-depth', '8', ...flags);
-  assert.match(mixed, /all\s+[1-9][\d,]*\s+acknowledged\s+writes\s+are\s+accounted\s+for/);
-  assert.match(await succeed('bench', '--workload', 'scan', ...flags), /entries\/s/);
+  assert.match(mixed, /^queue depth 8 +256 B +[1-9].*\nReads at random/m);
+  assert.match(await succeed('bench', '--workload', 'scan', ...flags), /^queue depth 1 +10000×256 B +[1-9]/m);
 });
 
 test('bench without a given load prints the same search results in the terminal and on the page', async () => {

@@ -254,6 +254,7 @@ const IN_VIRTUAL_TIME = ['model', 'sim', 'transcripts'];
 const ON_DISKS_IN_MEMORY = ['native/exhaustive', 'native/mutants', 'native/native', 'native/sanitizers'];
 const USING_THE_REGISTRY = [
   'e2e/install',
+  'e2e/install-journal',
   'e2e/package-managers',
   'e2e/upgrade',
   'packages/redis/test/e2e/install',

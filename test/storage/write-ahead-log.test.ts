@@ -20,7 +20,8 @@ import {
 } from '../../src/journal.ts';
 import { Journal } from '../../src/storage/journal.ts';
 import { LogReader } from '../../src/storage/log-reader.ts';
-import { type LogSource, Logs } from '../../src/storage/logs.ts';
+import type { LogSource } from '../../src/storage/log-source.ts';
+import { Logs } from '../../src/storage/logs.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ROOT } from '../harness/root.ts';
 import { rotation } from '../harness/rotation.ts';

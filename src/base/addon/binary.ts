@@ -26,7 +26,7 @@ function obstacle(): string | null {
   // (in a CommonJS bundle), or is the URL of the bundle. A path relative to the bundle could lead to another package's
   // binary, which must not be loaded.
   if (!String(import.meta.url).includes('/base/addon/binary.js'))
-    return 'it cannot be bundled; tell the bundler that the package `scriptorium` is external';
+    return 'it cannot be bundled; tell the bundler that the package `scriptorium` is external, or `scriptorium-journal`';
   // Without the permission, Deno would prompt for it on loading, even in a program that needs only the client.
   const deno = (globalThis as DenoGlobal).Deno;
   if (deno !== undefined && deno.permissions.querySync({ name: 'ffi' }).state !== 'granted')
@@ -58,6 +58,8 @@ function remedy(): string {
   // `path.join` to find the files that the code uses, and would then copy the whole root directory.
   const root = fileURLToPath(import.meta.url).replace(/\/dist\/src\/base\/addon\/binary\.js$/, '');
   if (existsSync(`${root}/scripts/setup.mjs`)) return 'run `npm run setup` in the checkout';
+  if (!existsSync(`${root}/native`))
+    return 'this package has no sources to compile, so install `scriptorium` and import `scriptorium/journal` instead';
   return (
     `run \`npm run compile --prefix ${root}\`, which needs a C++20 compiler, make and python3; ` +
     'on a system with musl other than Alpine, set LIBC=musl instead'

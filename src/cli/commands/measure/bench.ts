@@ -101,7 +101,8 @@ const options = {
     description:
       'append: commands that the state machine only counts; synthetic: entries that no state machine sees; set: ' +
       'commands to the key-value store; kv: SET through the Redis protocol; journal: the storage alone, without a ' +
-      'cluster; get and scan: reads of that storage, at random or in order; auto: `set` with --against, `synthetic` for a running cluster, otherwise `append`.',
+      'cluster; get and scan: reads of that storage, at random or in order; auto: `set` with --against, ' +
+      '`synthetic` for a running cluster, otherwise `append`.',
     defaultValue: 'auto',
     choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal', 'get', 'scan'],
   }),
@@ -305,6 +306,10 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const journal = { parentDirectory, allowBuffered: settings.allowBuffered, verify };
   const reads = readsOf(settings);
   if (reads !== undefined) {
+    if (settings.against.length > 0)
+      note(
+        'bench: lmdb and SQLite answer from the page cache, whereas direct I/O makes each read of the log wait for the disk',
+      );
     note('bench: filling the log that will be read');
     return journalReadSubject(journal, reads);
   }

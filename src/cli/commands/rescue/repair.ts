@@ -48,7 +48,10 @@ const countOf = ({ loses }: EntryRepair): number => loses.reduce((sum, { from, t
 function describeChoice(choice: EntryRepair): [string, string][] {
   const { kind, loses } = choice;
   const more = loses.length > MAX_RANGES ? `, and ${loses.length - MAX_RANGES} more ranges` : '';
-  const effect = kind === 'markLost' ? 'keep all other entries; readers need `onLost` to pass the gap' : 'leave no gap';
+  const effect =
+    kind === 'markLost'
+      ? 'keep all other entries; readers need `onLost` to pass the gap'
+      : 'leave no gap, as `truncateSuffix` does';
   return [
     [kind === 'markLost' ? 'either' : 'or', `${FLAGS[kind]} ${countOf(choice)} --apply, to ${effect}`],
     ['', `loses ${loses.slice(0, MAX_RANGES).map(describeRange).join(', ')}${more}`],

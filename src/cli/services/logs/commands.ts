@@ -1,8 +1,7 @@
 /**
  * The commands `log append | read | follow | list | trim | dead-letters | retry`, which give shell pipelines access to
  * named logs, and `log print`, which does the same for a `DurableLog`. Only data goes to standard output.
- * This file also defines the command `release`, which lets records
- * expire again after a restore with `--hold`.
+ * This file also defines the command `release`, which lets records expire again after a restore with `--hold`.
  */
 
 import { type Readable, Writable } from 'node:stream';

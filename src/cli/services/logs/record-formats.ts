@@ -30,7 +30,10 @@ export const contentOf = (bytes: Uint8Array): { text: string } | { base64: strin
 /** A record of a named log, or an entry of a `DurableLog`, which has only an index and bytes. */
 export type Printed = Pick<LogRecord, 'index' | 'bytes'> & Partial<LogRecord>;
 
-/** Encodes a record of the log with the name or number `log`. Returns buffers to be written in order, which avoids copying the record. */
+/**
+ * Encodes a record of the log with the name or number `log`. Returns buffers to be written in order, which avoids
+ * copying the record.
+ */
 export function encodeRecord(format: Format, log: string | number, record: Printed): readonly Uint8Array[] {
   const { logId, index, timestampMillis, bytes } = record;
   if (format === 'lines') return [bytes, NEWLINE];

@@ -84,7 +84,7 @@ export const DERIVED_ALARMS = {
   'unsynced-disk': {
     severity: 'warning',
     costs: 'the disk may lose acknowledged writes in a power cut',
-    remedy: 'use a real disk, mounted with write barriers; only a battery-backed cache is safe without them',
+    remedy: 'use ext4, XFS or btrfs on a real disk, with write barriers unless its cache has a battery',
   },
   'full-disk': {
     severity: 'bad',
