@@ -264,6 +264,7 @@ Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
         Napi::Object answer = Napi::Object::New(env);
         answer["identity"] = ToObject(env, journal_->identity());
         answer["report"] = ToObject(env, journal_->report());
+        answer["recoveredDamage"] = ToArray(env, journal_->recovered_damage());
         return answer;
       });
 }

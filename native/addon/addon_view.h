@@ -144,20 +144,24 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
         [kept](Napi::Env) -> Napi::Value { return kept->Value(); });
   }
 
-  // JavaScript: copyTo(directory). close() abandons the copy.
+  // JavaScript: copyTo(directory). Resolves with the durability warning of that directory. close() abandons the copy.
   Napi::Value CopyTo(const Napi::CallbackInfo& info) {
     const Result<std::string> directory = ToDirectory(info[0]);
     if (!directory.ok()) return Rejected(info.Env(), directory.status());
     if (shared_->view == nullptr) return Rejected(info.Env(), Closed());
+    const auto warning = std::make_shared<std::string>();
     return Task::Start(
         info.Env(),
-        [view = shared_->view, shared = shared_, directory] {
-          return view->CopyTo(directory.value(), [&](uint64_t copied_bytes, uint64_t total_bytes) {
+        [view = shared_->view, shared = shared_, directory, warning] {
+          const Status status = view->CopyTo(directory.value(), [&](uint64_t copied_bytes, uint64_t total_bytes) {
             shared->copied_share = static_cast<double>(copied_bytes) / static_cast<double>(total_bytes);
             return !shared->is_closed;
           });
+          const Result<Volume> volume = PosixFileSystem().Describe(directory.value());
+          if (volume.ok()) *warning = volume.value().durability_warning;
+          return status;
         },
-        [](Napi::Env env) { return env.Undefined(); });
+        [warning](Napi::Env env) { return Napi::String::New(env, *warning); });
   }
 
   // JavaScript: copiedShare(). Returns how much of its work copyTo() has done, from 0 to 1.

@@ -177,7 +177,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       *segments_, std::move(queue.queue), [this] { return index_.EncodeBases(); }, listener, counters_);
   segments_->OnIdle([this] { return DoBackgroundStep(); });
   segments_->OnLost([this](const Status& status) { commit_->GiveUp(status); });
-  counters_.damaged = index_.Damage().size();
+  recovered_damage_ = index_.Damage();
+  counters_.damaged = recovered_damage_.size();
   // The files of the space reserve look like free segments. Claim them before the background thread deletes any.
   NoteSnapshot(largest_snapshot_.sublog);
   NoteSublogs();

@@ -238,6 +238,8 @@ class Journal {
 
   const Identity& identity() const { return identity_; }
   const RecoveryReport& report() const { return report_; }
+  // The damage that recovery has found. The listener hears only of later damage.
+  const std::vector<DamagedRange>& recovered_damage() const { return recovered_damage_; }
   // Returns an error with the cause while a lack of disk space, descriptors or memory prevents disk writes, whether or
   // not a record is waiting to be written.
   Status space() const;
@@ -318,6 +320,7 @@ class Journal {
   std::atomic<bool> is_shared_{false};  // True once `reserves_when_shared_` has taken effect.
   std::unique_ptr<DirectoryLock> lock_;
   RecoveryReport report_;
+  std::vector<DamagedRange> recovered_damage_;
   JournalListener& listener_;
   // A thread holds this mutex from its check that there is space for its batches until it has appended the last of
   // them. This keeps other threads from taking that space.

@@ -46,9 +46,9 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
       if (entry.first_index > to_index) break;
       if (log.Unreadable(at)) {
         if (!plan.pieces.empty()) break;
-        return Status(Code::kCorrupt, "index " + std::to_string(entry.first_index) + " to " +
-                                          std::to_string(log.LastIndexOf(at)) + " of sublog " + std::to_string(sublog) +
-                                          " is damaged on this disk");
+        return Status(Code::kCorrupt, "entries " + std::to_string(entry.first_index) + " to " +
+                                          std::to_string(log.LastIndexOf(at)) + " of log " + std::to_string(sublog) +
+                                          " are damaged on this disk");
       }
       // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
       if (Position{entry.segment, entry.offset} >= durable_end) break;
@@ -115,11 +115,13 @@ size_t DiskBytesOf(const ReadPlan& plan, uint32_t alignment) {
 
 Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
   Result<BatchHeader> batch = ParseBatch(bytes);
-  if (!batch.ok()) return Status::At(Code::kCorrupt, path, piece.offset, batch.status().message());
-  if (batch.value().sublog != piece.sublog || batch.value().first_index != piece.first_index) {
-    return Status::At(Code::kCorrupt, path, piece.offset, "holds a different batch than the one that was stored there");
-  }
-  return Status();
+  const bool is_same =
+      batch.ok() && batch.value().sublog == piece.sublog && batch.value().first_index == piece.first_index;
+  if (is_same) return Status();
+  const std::string why = batch.ok() ? "another batch is in its place" : batch.status().message();
+  return Status::At(Code::kCorrupt, path, piece.offset,
+                    "the batch from entry " + std::to_string(piece.first_index) + " of log " +
+                        std::to_string(piece.sublog) + " is damaged on this disk (" + why + ")");
 }
 
 }  // namespace scriptorium

@@ -7,12 +7,14 @@
 import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../base/errors.ts';
+import { formatCounted } from '../base/format.ts';
 import { checkArgument, FUNCTION, optionsCheck, TEXT } from '../base/options.ts';
 import { codeOf, making } from './file-errors.ts';
 import { type InspectReport, inspectDirectory } from './journal-tools.ts';
 import { JournalView } from './journal-view.ts';
 import { describeRange, wayOutOfDamage } from './log-reader.ts';
 import { syncFolderIfSupported } from './sync-file.ts';
+import { warn } from './warn.ts';
 
 /** Options of `backup`. */
 export interface BackupOptions {
@@ -53,7 +55,8 @@ export async function copyJournal(
     if (signal?.aborted === true) close();
     signal?.addEventListener('abort', close);
     await making(to, makeParents(to));
-    await view.copyTo(to);
+    const doubt = await view.copyTo(to);
+    if (doubt !== '') warn(`a power cut may take the copy of a log, because ${doubt}`);
   } finally {
     clearInterval(progress);
     signal?.removeEventListener('abort', close);
@@ -71,11 +74,13 @@ export async function copyJournal(
 export async function backUp(from: string, to: string, options: BackupOptions, signal: AbortSignal): Promise<void> {
   checkArgument('directory', to, TEXT);
   checkBackupOptions(options);
-  const [damaged] = (await copyJournal(from, to, options, signal)).damage;
+  const [damaged, ...others] = (await copyJournal(from, to, options, signal)).damage;
   if (damaged === undefined) return;
+  const missing =
+    describeRange(damaged) + (others.length === 0 ? '' : ` and ${formatCounted(others.length, 'further range')}`);
   throw new ScriptoriumError(
     'CORRUPT',
-    `the backup in ${to} has all entries that could be read, but not ${describeRange(damaged)}; keep your older backups, and ` +
+    `the backup in ${to} has all entries that could be read, but not ${missing}; keep your older backups, and ` +
       wayOutOfDamage(from),
   );
 }

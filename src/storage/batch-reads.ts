@@ -37,6 +37,14 @@ interface Chunk {
   readonly memory: Buffer;
 }
 
+/** The read of the batches with the entries `from` to `to`, which had `bytes` bytes when it was planned. */
+interface PlannedChunk {
+  readonly from: number;
+  readonly to: number;
+  readonly bytes: number;
+  readonly read: Promise<Chunk>;
+}
+
 /** One batch, which the calls of `entryOf` share while it is read, and afterwards as the last batch. */
 class SharedBatch {
   readonly #log: LogState;
@@ -158,7 +166,7 @@ export class BatchReads {
     maxChunkBytes = MAX_CHUNK_BYTES,
   ): AsyncGenerator<Uint8Array> {
     const step = from <= to ? 1 : -1;
-    const ahead: { readonly from: number; readonly to: number; readonly read: Promise<Chunk> }[] = [];
+    const ahead: PlannedChunk[] = [];
     let next = from;
     let chunkBytes = Math.min(FIRST_CHUNK_BYTES, maxChunkBytes);
     for (let taken = 0; ahead.length > 0 || (to - next) * step >= 0; taken++) {
@@ -166,7 +174,8 @@ export class BatchReads {
         const extent = await this.#extentOrNull(sublog, next, chunkBytes, to, ahead.length > 0);
         if (extent === null) break;
         const end = step > 0 ? Math.min(to, extent.lastIndex) : Math.max(to, extent.firstIndex);
-        ahead.push({ from: next, to: end, read: awaitedLater(this.#read(sublog, Math.min(next, end), extent.bytes)) });
+        const { bytes } = extent;
+        ahead.push({ from: next, to: end, bytes, read: awaitedLater(this.#read(sublog, Math.min(next, end), bytes)) });
         next = end + step;
         chunkBytes = Math.min(2 * chunkBytes, maxChunkBytes);
       }
@@ -175,7 +184,9 @@ export class BatchReads {
         if (maxChunkBytes > 0 && isScriptoriumError(error) && error.code === 'CORRUPT') return null;
         throw error;
       });
-      if (chunk === null) yield* this.chunksOf(sublog, due.from, due.to, 0);
+      // The journal ends a read in front of damage that was found after the planning. Reading batch by batch gets there.
+      if (chunk === null || (chunk.batches.length < due.bytes && maxChunkBytes > 0))
+        yield* this.chunksOf(sublog, due.from, due.to, 0);
       else {
         yield chunk.batches;
         pool.give(chunk.memory);
@@ -186,11 +197,21 @@ export class BatchReads {
   /** Yields the batches of all logs in their order on the disk, a few at a time. Each log's batches are in order. */
   async *chunksOfAll(): AsyncGenerator<Uint8Array> {
     const pass = await this.#source.beginPass();
-    const readNext = (): Promise<Uint8Array> => awaitedLater(this.#source.readPass(pass, MAX_CHUNK_BYTES));
-    const ahead = Array.from({ length: MAX_CHUNKS_AHEAD }, readNext);
-    for (let content = await ahead.shift()!; content.length > 0; content = await ahead.shift()!) {
-      ahead.push(readNext());
-      yield content;
+    // The chunks of a pass must be asked for in order, so they wait for room together.
+    const readSome = (): Promise<PromiseSettledResult<Uint8Array>[]> =>
+      this.#whenThereIsRoom(MAX_CHUNKS_AHEAD * MAX_CHUNK_BYTES, () =>
+        Promise.allSettled(
+          Array.from({ length: MAX_CHUNKS_AHEAD }, () => this.#source.readPass(pass, MAX_CHUNK_BYTES)),
+        ),
+      );
+    for (let ahead = readSome(); ; ) {
+      const chunks = await ahead;
+      ahead = readSome();
+      for (const chunk of chunks) {
+        if (chunk.status === 'rejected') throw chunk.reason;
+        if (chunk.value.length === 0) return;
+        yield chunk.value;
+      }
     }
   }
 
@@ -210,13 +231,19 @@ export class BatchReads {
     }
   }
 
-  async #read(sublog: number, fromIndex: number, bytes: number): Promise<Chunk> {
+  #read(sublog: number, fromIndex: number, bytes: number): Promise<Chunk> {
+    return this.#whenThereIsRoom(bytes, async () => {
+      const memory = pool.take(bytes);
+      return { batches: asBuffer(await this.#source.read(sublog, fromIndex, bytes, memory)), memory };
+    });
+  }
+
+  async #whenThereIsRoom<Result>(bytes: number, read: () => Promise<Result>): Promise<Result> {
     const counted = Math.max(bytes, MIN_COUNTED_BYTES);
     if (this.#firstWaiting === null && this.#hasRoomFor(counted)) this.#bytesInFlight += counted;
     else await new Promise<void>((start) => this.#wait({ bytes: counted, start, next: null }));
     try {
-      const memory = pool.take(bytes);
-      return { batches: asBuffer(await this.#source.read(sublog, fromIndex, bytes, memory)), memory };
+      return await read();
     } finally {
       this.#bytesInFlight -= counted;
       this.#startWaiting();

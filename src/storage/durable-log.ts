@@ -42,6 +42,7 @@ import { ReadOnlyLog } from './read-only-log.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { discardUnfinished, LogCountLimit, type SharedParts, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
+import { warn } from './warn.ts';
 
 /** Statistics on what a `DurableLog` has written since it was opened, and on the capabilities of its disk. */
 export interface DurableLogStats extends JournalStats {
@@ -127,7 +128,7 @@ export class DurableLog extends Sublog {
     };
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
     try {
-      for (const range of journal.damage().map(asUserSees)) {
+      for (const range of journal.recoveredDamage.map(asUserSees)) {
         if (options.onDamage === undefined) throw new ScriptoriumError('CORRUPT', describeDamage(directory, range));
         options.onDamage(range);
       }
@@ -185,7 +186,7 @@ export class DurableLog extends Sublog {
    * in order, but those of different logs are mixed. Use this to recover many logs: their entries lie interleaved on the
    * disk, so reading one log after the other takes a request to the disk for nearly every append.
    * @example for await (const { sublog, index, bytes } of log.readAll()) console.log(sublog, index, bytes);
-   * @throws RANGE_GONE if an entry is dropped before its turn, or cut after it; CORRUPT, ENTRIES_LOST, IO_ERROR,
+   * @throws RANGE_GONE if an entry is dropped before its turn, or removed by `truncateSuffix` after it; CORRUPT, ENTRIES_LOST, IO_ERROR,
    * BAD_OPTION, CLOSED.
    */
   readAll(options: LostOptions = {}): AsyncGenerator<SublogEntry, void, undefined> {
@@ -197,6 +198,7 @@ export class DurableLog extends Sublog {
    * meanwhile. The copy shows one moment, and has every change that was acknowledged before this call. The call resolves
    * when the copy is durable and has been read back. To restore it, open it, or move it to the place of the original.
    *
+   * A file system that may lose synced data, such as tmpfs, takes the copy with a warning of the process.
    * The space of dropped entries comes back only when the backup has ended. A copy that was interrupted is no log: `open`
    * rejects it with NOT_FORMATTED, and a further backup may use its directory.
    * @example await log.backup('./backups/monday');
@@ -273,15 +275,6 @@ function sourceOf(directory: string, journal: () => Journal, commit: TickCommit)
 
 const describeDamage = (directory: string, range: DamagedRange): string =>
   `${directory} has damage in ${describeRange(range)}; ${wayOutOfDamage(directory)}`;
-
-const warned = new Set<string>();
-
-/** Prints a warning once. The library has no logger, and what endangers data must not depend on a call of `stats`. */
-function warn(message: string): void {
-  if (warned.has(message)) return;
-  warned.add(message);
-  process.emitWarning(message, 'ScriptoriumWarning');
-}
 
 async function openOrCreate(options: JournalOptions): Promise<Journal> {
   try {

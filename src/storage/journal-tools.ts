@@ -37,10 +37,10 @@ export interface InspectReport {
   /** Entries of a `DurableLog` that a repair has marked as lost. */
   readonly lost: readonly DamagedRange[];
   /**
-   * Whether the directory can be opened:
-   * - `clean`: it can.
-   * - `torn`: it can, but opening drops unfinished writes, which were never acknowledged.
-   * - `refused`: it cannot, and `failure` says why.
+   * Whether the structure of the log is sound. Even then, `damage` may list entries that cannot be read.
+   * - `clean`: it is.
+   * - `torn`: it is, but opening drops unfinished writes, which were never acknowledged.
+   * - `refused`: it is not, so the directory cannot be opened. `failure` says why.
    */
   readonly verdict: 'clean' | 'torn' | 'refused';
   /** The error that prevents opening the directory, with file and offset if known; null if opening is possible. */

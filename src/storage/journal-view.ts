@@ -27,6 +27,8 @@ export class JournalView implements LogSource {
   /** The refresh that is under way, and the refresh that will follow it. */
   #refreshing: Promise<void> | null = null;
   #nextRefresh: Promise<void> | null = null;
+  /** The calls that wait for `#refreshing`. They go before the next refresh, or a loop of refreshes would starve them. */
+  readonly #waitingCalls: (() => void)[] = [];
   /** The error of the last refresh, after which the native view shows nothing. Null if it has succeeded. */
   #failure: unknown = null;
   #waitingReaders = 0;
@@ -69,8 +71,11 @@ export class JournalView implements LogSource {
     return this.#betweenRefreshes(() => this.#native.readPass(pass, maxBytes));
   }
 
-  /** Copies the journal as the view shows it. `close` abandons the copy. */
-  copyTo(directory: string): Promise<void> {
+  /**
+   * Copies the journal as the view shows it. `close` abandons the copy. Resolves with the reason why the file system of
+   * `directory` may lose the copy in a power cut, or with an empty string.
+   */
+  copyTo(directory: string): Promise<string> {
     return this.#betweenRefreshes(() => this.#native.copyTo(resolve(directory)));
   }
 
@@ -84,6 +89,7 @@ export class JournalView implements LogSource {
     if (this.#refreshing === null) {
       this.#refreshing = this.#refresh().finally(() => {
         this.#refreshing = null;
+        for (const call of this.#waitingCalls.splice(0)) call();
       });
       return this.#refreshing;
     }
@@ -122,7 +128,7 @@ export class JournalView implements LogSource {
       for (const state of changes) this.#states.set(state.sublog, state);
       for (const { sublog, cutFrom } of changes) {
         const log = this.logs.states.get(sublog);
-        if (cutFrom !== undefined) log?.cut(Math.max(cutFrom, 1));
+        if (cutFrom !== undefined) log?.cut(cutFrom);
       }
       for (const sublog of visibleLogs(changes.map((state) => state.sublog))) {
         const log = this.logs.states.get(sublog);
@@ -153,7 +159,11 @@ export class JournalView implements LogSource {
   /** A refresh changes the native index on another thread. `call` runs when the logs' states agree with that index. */
   async #betweenRefreshes<T>(call: () => T | Promise<T>): Promise<T> {
     if (this.#failure !== null && !this.#isClosed) await this.refresh();
-    while (this.#refreshing !== null) await this.#refreshing;
-    return await translateErrorsAsync(async () => await call());
+    const run = (): Promise<T> =>
+      translateErrorsAsync(async () =>
+        this.#failure === null || this.#isClosed ? call() : Promise.reject(this.#failure),
+      );
+    if (this.#refreshing === null) return await run();
+    return await new Promise((resolve) => this.#waitingCalls.push(() => resolve(run())));
   }
 }

@@ -51,6 +51,8 @@ export const isDeletedSublog = ({ logStart }: Pick<SublogState, 'logStart'>): bo
 export class Journal {
   readonly identity: JournalIdentity;
   readonly report: RecoveryReport;
+  /** The damage that recovery has found. `onDamage` is called only for damage that is found later. */
+  readonly recoveredDamage: readonly DamagedRange[];
   readonly #native: NativeJournal;
   #closing: Promise<void> | null = null;
   #flushing = false;
@@ -60,10 +62,11 @@ export class Journal {
     this.flush();
   };
 
-  private constructor(native: NativeJournal, identity: JournalIdentity, report: RecoveryReport) {
+  private constructor(native: NativeJournal, opened: Awaited<ReturnType<NativeJournal['open']>>) {
     this.#native = native;
-    this.identity = identity;
-    this.report = report;
+    this.identity = opened.identity;
+    this.report = opened.report;
+    this.recoveredDamage = opened.recoveredDamage;
   }
 
   /**
@@ -105,8 +108,7 @@ export class Journal {
         reportSpace,
         reportBlockedOnSpace,
       );
-      const opened = await native.open();
-      return new Journal(native, opened.identity, opened.report);
+      return new Journal(native, await native.open());
     };
     return translateErrorsAsync(() => afterLateWrites(open, onWaiting));
   }

@@ -9,6 +9,7 @@
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { flattened } from '../base/flattened.ts';
 import { BOOLEAN, checkArgument, FUNCTION, INDEX, integer, optionsCheck, SIGNAL } from '../base/options.ts';
+import { assert } from '../core/assert.ts';
 import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 import { codeOf } from './file-errors.ts';
 import { type StoredSnapshot, snapshotSublog } from './log-snapshots.ts';
@@ -44,7 +45,7 @@ export interface ReadOptions extends LostOptions {
    */
   readonly from?: number;
   /**
-   * Maximum number of entries.
+   * Maximum number of entries. Those that are passed to `onLost` count too.
    * @defaultValue all
    */
   readonly limit?: number;
@@ -133,7 +134,7 @@ function explained({ source }: Logs, cause: unknown): unknown {
 
 function reportLost(range: EntryRange, { onLost }: LostOptions): void {
   if (onLost === undefined) {
-    const remedy = 'read with the option `onLost` to go on behind that';
+    const remedy = 'an iteration with the option `onLost` goes on behind that';
     throw new ScriptoriumError('ENTRIES_LOST', `a repair has marked ${describeRange(range)} as lost; ${remedy}`);
   }
   onLost(range);
@@ -158,6 +159,7 @@ async function* readForwards(
   function* entriesOf(cursor: BatchCursor, end: number): Group {
     while (cursor.next() && cursor.index <= end && !cuts.isBehind && !isStopped()) {
       if (cursor.index < next) continue;
+      assert(cursor.index === next, 'a read leaves no entry out');
       next = (cursor.isLost ? Math.min(cursor.lastInBatch, end) : cursor.index) + 1;
       if (cursor.isLost) reportLost({ sublog, from: cursor.index, to: next - 1 }, options);
       else yield { index: cursor.index, bytes: cursor.keep() };
@@ -204,13 +206,16 @@ async function* readBackwards(
     for await (const chunk of logs.reads.chunksOf(sublog, from, to)) {
       const found: (LogEntry | EntryRange)[] = [];
       const last = next;
-      for (let cursor = new BatchCursor(chunk), first = to; cursor.next() && cursor.index <= last; ) {
+      let first = to;
+      for (const cursor = new BatchCursor(chunk); cursor.next() && cursor.index <= last; ) {
         const { index, isLost, lastInBatch } = cursor;
         if (index < first) continue;
         first = (isLost ? lastInBatch : index) + 1;
         next = Math.min(next, index - 1);
         found.push(isLost ? { sublog, from: index, to: Math.min(lastInBatch, last) } : { index, bytes: cursor.keep() });
       }
+      cuts.catchUp(from);
+      assert(first > last, 'a read in reverse leaves no entry out');
       for (const entry of found.reverse()) {
         cuts.catchUp(from);
         if ('bytes' in entry) yield entry;
@@ -228,14 +233,15 @@ async function* readPieces(logs: Logs, log: LogState, stored: StoredSnapshot, op
   const { sublog } = log;
   const { firstPiece, lastPiece } = stored;
   if (lastPiece < firstPiece) return;
+  let next = firstPiece;
   try {
     for await (const chunk of logs.reads.chunksOf(snapshotSublog(sublog), firstPiece, lastPiece))
-      for (let cursor = new BatchCursor(chunk), next = firstPiece; cursor.next(); ) {
-        if (!cursor.isLost) yield cursor.keep();
-        else if (cursor.index >= next) {
-          next = cursor.lastInBatch + 1;
-          reportLost({ sublog, inSnapshot: true, from: cursor.index, to: cursor.lastInBatch }, options);
-        }
+      for (const cursor = new BatchCursor(chunk); cursor.next(); ) {
+        if (cursor.index < next) continue;
+        assert(cursor.index === next, 'the read of a snapshot leaves no piece out');
+        next = (cursor.isLost ? cursor.lastInBatch : cursor.index) + 1;
+        if (cursor.isLost) reportLost({ sublog, inSnapshot: true, from: cursor.index, to: next - 1 }, options);
+        else yield cursor.keep();
       }
   } catch (error) {
     const cause = explained(logs, error);
@@ -344,7 +350,7 @@ export class LogReader {
       if (index < log.firstIndex) return null;
       if (!cuts.isBehind) throw explained(this.#logs, error);
     }
-    if (cuts.isBehind) return cuts.catchUp(0) < index ? null : (bytes ?? this.get(index));
+    if (cuts.isBehind) return bytes !== null && cuts.catchUp(-1) >= index ? bytes : this.get(index);
     if (bytes === null) reportLost({ sublog: log.sublog, from: index, to: index }, {});
     return bytes;
   }

@@ -78,7 +78,7 @@ export class LogState {
     this.#snapshot = snapshot;
   }
 
-  /** Records that the entries from the index `from` on were removed. */
+  /** Records that the entries from the index `from` on were removed. 0 means that any of them may have been. */
   cut(from: number): void {
     this.lastIndex = Math.min(this.lastIndex, from - 1);
     this.newestCut.next = { from, next: null };
@@ -110,6 +110,11 @@ export class CutWatch {
     let from = Number.POSITIVE_INFINITY;
     for (; this.#seen.next !== null; this.#seen = this.#seen.next) from = Math.min(from, this.#seen.next.from);
     if (from > needed) return from - 1;
+    if (from === 0) {
+      const message =
+        'this reader has fallen so far behind the writer that it cannot tell whether entries were replaced';
+      throw new ScriptoriumError('RANGE_GONE', `${message}; unless the writer uses truncateSuffix, just read on anew`);
+    }
     const message = `the entries from ${from} on were removed during the read; discard any state derived from them`;
     throw new ScriptoriumError('RANGE_GONE', message, { nextIndex: from });
   }

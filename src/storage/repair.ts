@@ -14,7 +14,8 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ScriptoriumError } from '../base/errors.ts';
 import { FUNCTION, optionsCheck, TEXT } from '../base/options.ts';
-import { unfinishedEntriesOf } from '../wire/batch/batch-stage.ts';
+import { unfinishedFromOf } from '../wire/batch/batch-stage.ts';
+import { readBatchHeader } from '../wire/batch/envelope.ts';
 import { type BackupOptions, copyJournal } from './backup.ts';
 import { codeOf } from './file-errors.ts';
 import { Journal } from './journal.ts';
@@ -82,6 +83,19 @@ function damagedEntries({ damage, logs }: InspectReport): EntryRange[] {
   return ranges;
 }
 
+/** Returns where the atomic append begins that has the entry `index`, which is the first of its batch. */
+async function startOfAppend(view: JournalView, sublog: number, index: number): Promise<number> {
+  const { firstIndex } = view.logs.stateOf(sublog);
+  for (let before = index - 1; before >= firstIndex; ) {
+    const batch = await view.read(sublog, before, 0);
+    const header = readBatchHeader(batch, 0);
+    if (header.kind !== 'noop') return Math.max(firstIndex, unfinishedFromOf(batch) || index);
+    // A placeholder does not say where appends end, so an append that goes on into it may go on behind it.
+    before = header.firstIndex - 1;
+  }
+  return index;
+}
+
 /** Returns the entries that `truncate` removes. Half of an atomic append must not remain, or a reader would apply it. */
 async function tailsFrom(directory: string, damaged: readonly EntryRange[]): Promise<EntryRange[]> {
   const view = await JournalView.open(directory);
@@ -89,9 +103,7 @@ async function tailsFrom(directory: string, damaged: readonly EntryRange[]): Pro
     const tails: EntryRange[] = [];
     for (const { sublog, from } of damaged) {
       if (tails.at(-1)?.sublog === sublog) continue;
-      const { firstIndex, lastIndex } = view.logs.stateOf(sublog);
-      const unfinished = from > firstIndex ? unfinishedEntriesOf(await view.read(sublog, from - 1, 0)) : 0;
-      tails.push({ sublog, from: Math.max(firstIndex, from - unfinished), to: lastIndex });
+      tails.push({ sublog, from: await startOfAppend(view, sublog, from), to: view.logs.stateOf(sublog).lastIndex });
     }
     return tails;
   } finally {
@@ -126,7 +138,8 @@ export async function planRepair(directory: string): Promise<RepairPlan> {
  * `cut`, it is the segment files, under names that end in `.log.corrupt`.
  * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).markLost);
  * @throws BAD_OPTION, also if the choice no longer fits the directory; NOT_FORMATTED, LOCKED, NOT_EMPTY, NO_SPACE,
- * READ_ONLY, IO_ERROR; WRONG_IDENTITY for a choice in the directory of a scribe.
+ * READ_ONLY, IO_ERROR; WRONG_IDENTITY for a choice in the directory of a scribe; CORRUPT if `choice` is null, and the
+ * `DurableLog` stays damaged.
  */
 export async function repairDirectory(
   directory: string,
@@ -138,7 +151,14 @@ export async function repairDirectory(
     const { headers } = await repairFiles(directory, null);
     return { headers, setAside: [await repairEntries(directory, choice, options)] };
   }
-  const owner = choice === null ? undefined : (await inspectDirectory(directory, 1)).identity?.scribeId;
+  if (choice === null) {
+    const repaired = await repairFiles(directory, null);
+    const { identity, failure, damage } = await inspectDirectory(directory, 1);
+    if (identity?.scribeId !== DURABLE_LOG_OWNER || (failure === null && damage.length === 0)) return repaired;
+    const remedy = 'pass a choice that `planRepair` offers for it, or restore a backup';
+    throw new ScriptoriumError('CORRUPT', `${directory} is still damaged, because the choice was null; ${remedy}`);
+  }
+  const owner = (await inspectDirectory(directory, 1)).identity?.scribeId;
   if (owner === undefined || owner === DURABLE_LOG_OWNER) return await repairFiles(directory, choice);
   throw new ScriptoriumError(
     'WRONG_IDENTITY',

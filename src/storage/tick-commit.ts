@@ -3,7 +3,7 @@
  * collects the appends to all logs of a directory. An append goes through three states:
  *
  * 1. Staged: it is copied into a buffer, where consecutive appends to one log form batches (batch-stage.ts).
- * 2. Submitted: the buffer is passed to the journal, at the end of the event loop tick or when it holds 32 KiB.
+ * 2. Submitted: the buffer is passed to the journal, at the end of the event loop tick or earlier if it is large.
  * 3. Durable: the journal reports that the submitted buffer is on disk, and the append's promise resolves.
  *
  * Promises resolve in the order of the calls. Other changes, such as truncations, first submit the staged appends, so

@@ -242,7 +242,7 @@ describe('a cluster with bit rot on its disks', () => {
     await cluster.process('b').killHard();
     // The corrupt block is still on the disk, but the log no longer refers to it.
     const verified = await runHere('verify', '--dir', directoryOf('b'));
-    assert.match(verified.stdout, /: clean, 1 damaged blocks .*, repaired: /);
+    assert.match(verified.stdout, /: clean; 1 block with damage only in data that was replaced/);
     assert.equal(verified.code, 0);
     await cluster.startScribe('b');
   });

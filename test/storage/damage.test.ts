@@ -75,6 +75,21 @@ test('a reader gets every entry before damage that it is the first to find, and 
   }
 });
 
+test('readers that run beside the one that finds the damage do not pass it either', async () => {
+  const directory = temporaryDirectory();
+  await using first = await open(directory);
+  const entries = range(1, 3000).map((index) => bytes(`<${index}>`.padEnd(1000)));
+  await first.appendBatch(entries);
+  await first.sublog(1).saveSnapshot(() => ({ index: 0, pieces: entries.map((entry) => entry.subarray(1)) }));
+  for (let count = 0; count < 4; count++) await first.sublog(2).append(Buffer.alloc(MEBIBYTE));
+  await first.close();
+  await (await open(directory)).close();
+  for (const word of ['<1500>', '\x001500>']) damage(directory, word, 2);
+  await using log = await open(directory, { ...QUIET, onDamage: () => {} });
+  const readers = range(1, 16).flatMap(() => [log.read(), log.read({ reverse: true }), log.sublog(1).snapshot]);
+  await Promise.all(readers.map((reader) => assert.rejects(all<unknown>(reader), { code: 'CORRUPT' })));
+});
+
 for (const [where, isOld, offset] of [
   ['an entry of the newest segment', false, 1],
   ['an entry of an older segment', true, 1],
@@ -154,6 +169,29 @@ test('truncating leaves no half of an atomic append, but marking loses only the 
   );
 });
 
+test('truncating finds the start of an append that was cut short, or has lost entries already', async (context) => {
+  const entries = range(4, 103).map((index) => bytes(`<${index}>`.padEnd(1000)));
+  const truncatedFrom = async (directory: string) => (await planRepair(directory)).truncate?.loses[0]?.from;
+  await context.test('after truncateSuffix, the appends before it stay', async () => {
+    await using log = await open();
+    const directory = temporaryDirectory();
+    await Promise.all([log.appendBatch(letters('abc')), log.appendBatch(entries), log.truncateSuffix(5)]);
+    await log.append(bytes('rotten'));
+    await log.backup(directory);
+    damage(directory, 'rotten');
+    assert.equal(await truncatedFrom(directory), 4);
+  });
+  await context.test('after markLost, the entries before the lost ones go too', async () => {
+    const directory = temporaryDirectory();
+    await using log = await open(directory);
+    await Promise.all([log.appendBatch(letters('abc')), log.appendBatch(entries), log.close()]);
+    damage(directory, '<60>');
+    await repairDirectory(directory, (await planRepair(directory)).markLost);
+    damage(directory, '<70>');
+    assert.equal(await truncatedFrom(directory), 4);
+  });
+});
+
 /** Unpacks a golden directory. Its log got the entries `<1>` to `<100>`, of 1,000 bytes each, in one atomic append. */
 function goldenLog(name: string): string {
   const golden = join(ROOT, 'test/golden/disk', name);
@@ -190,6 +228,7 @@ test('the golden log with a split append and a placeholder tells what was lost, 
 test('a repair that does not fit, or cannot keep its copy, gives nothing up', async () => {
   const directory = await damagedLog();
   const { markLost, truncate } = await planRepair(directory);
+  await assert.rejects(repairDirectory(directory, null), { code: 'CORRUPT', message: /still damaged/ });
   const occupied = temporaryDirectory();
   writeFileSync(join(occupied, 'notes'), '');
   await assert.rejects(repairDirectory(directory, truncate, { copyTo: occupied }), { code: 'NOT_EMPTY' });

@@ -381,6 +381,14 @@ test('S32: an overlay on tmpfs is refused as tmpfs unless allowBuffered is set',
   await log.close();
 });
 
+test('S32: a backup to tmpfs is made with a warning', async (context) => {
+  const memory = temporaryDirectory();
+  if (!mountMemory(context, memory, 64 << 20)) return;
+  await using log = await DurableLog.open({ directory: temporaryDirectory(), ...create });
+  const [[warning]] = await Promise.all([once(process, 'warning'), log.backup(memory)]);
+  assert.match(warning.message, /may take the copy of a log, because tmpfs/);
+});
+
 test('S32: an overlay on a disk is refused only if it is mounted volatile', async (context) => {
   const careless = overlay(context, temporaryDirectory(), 'volatile');
   if (careless === null) return;

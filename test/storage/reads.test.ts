@@ -192,9 +192,25 @@ test('a read-only log catches up after the writer has freed all that it knew', a
   await log.append(bytes('a'));
   await using view = await DurableLog.openReadOnly({ directory });
   await log.truncatePrefix(await log.append(Buffer.alloc(MEBIBYTE)));
-  while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('b'));
-  await view.refresh();
+  do await log.append(bytes('b'));
+  while (readdirSync(directory).includes(FIRST_SEGMENT));
+  const [, replaced] = await Promise.all([view.refresh(), view.get(1)]);
+  assert.equal(replaced, null);
   assert.deepEqual([view.firstIndex, view.lastIndex, text(await view.get(3))], [3, log.lastIndex, 'b']);
+});
+
+test('a read-only log answers reads while it is refreshed without a pause', async () => {
+  const directory = temporaryDirectory();
+  await using log = await open(directory);
+  await log.append(bytes('a'));
+  await using view = await DurableLog.openReadOnly({ directory });
+  let isRead = false;
+  const refreshing = [1, 2].map(async () => {
+    while (!isRead) await view.refresh();
+  });
+  assert.equal(text(await view.get(1)), 'a');
+  isRead = true;
+  await Promise.all(refreshing);
 });
 
 for (const [place, offset] of [

@@ -19,7 +19,7 @@ import {
   MAX_SECTION_BYTES,
 } from '../../src/wire/batch/batch.ts';
 import { BatchCursor } from '../../src/wire/batch/batch-cursor.ts';
-import { BatchStage, SPLIT_BYTES, unfinishedEntriesOf } from '../../src/wire/batch/batch-stage.ts';
+import { BatchStage, SPLIT_BYTES, unfinishedFromOf } from '../../src/wire/batch/batch-stage.ts';
 import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { BATCH_HEADER_BYTES } from '../../src/wire/batch/envelope.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
@@ -230,7 +230,8 @@ test('a reused stage splits appends into small batches, which say where an appen
         assert.deepEqual([kind, term, first], ['command', 7, firstIndex + found.length]);
         found.push(...iterateEntries(batchSection(bytes)));
         assert.ok(bytes.length <= SPLIT_BYTES);
-        assert.equal(unfinishedEntriesOf(bytes), positions[found.length] ?? 0);
+        const unfinished = positions[found.length] ?? 0;
+        assert.equal(unfinishedFromOf(bytes), unfinished && firstIndex + found.length - unfinished);
       }
       assert.deepEqual(found, appends.flat());
     }),

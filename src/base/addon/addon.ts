@@ -56,7 +56,11 @@ export type Pass = object;
 
 /** The native journal. `Journal` in src/storage/journal.ts documents each method. */
 export interface NativeJournal {
-  open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
+  open(): Promise<{
+    readonly identity: JournalIdentity;
+    readonly report: RecoveryReport;
+    readonly recoveredDamage: readonly DamagedRange[];
+  }>;
   append(batch: Uint8Array, stamp?: number): number;
   finishAndAppend(batches: Uint8Array, length: number): number;
   /**
@@ -126,7 +130,7 @@ export interface NativeView extends Pick<NativeJournal, 'extent' | 'beginPass' |
     memory?: Uint8Array,
     isUnstamped?: boolean,
   ): Promise<Uint8Array>;
-  copyTo(directory: string): Promise<void>;
+  copyTo(directory: string): Promise<string>;
   copiedShare(): number;
   close(): void;
 }

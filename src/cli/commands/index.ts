@@ -101,7 +101,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
   },
   'Measure:': {
     bench: {
-      summary: 'measure writes, compared with the disk alone',
+      summary: 'measure writes or reads, compared with the disk alone',
       commands: async () => [
         (await import('./measure/bench.ts')).bench,
         (await import('./measure/bench-compare.ts')).benchCompare,

@@ -5,8 +5,8 @@
  *
  * A batch is the least that the journal can find and check, so it is what reading one entry costs, and what one changed
  * byte destroys. The stage therefore begins a new batch whenever the open batch would exceed SPLIT_BYTES, even inside an
- * atomic append. A repair must not cut a log inside such an append. So a batch says how many entries of an append that
- * goes on in the next batch have come so far. That number takes the place of the timestamp, which these batches lack.
+ * atomic append. A repair must not cut a log inside such an append. So if an append goes on in the next batch, a batch
+ * has the index at which that append began. The index takes the place of the timestamp, which these batches lack.
  */
 import { assert } from '../../core/assert.ts';
 import { u32At } from '../byte-reader.ts';
@@ -19,8 +19,8 @@ const INITIAL_BYTES = 64 * 1024;
 /** `clear` replaces a buffer that has grown beyond this size, to give the memory back. */
 const MAX_KEPT_BYTES = 2 * 1024 * 1024;
 
-/** Returns how many entries, up to the end of this batch, belong to an append that goes on in the next batch. */
-export const unfinishedEntriesOf = (batch: Uint8Array): number => readBatchHeader(batch, 0).timestampMillis;
+/** Returns the first index of the append that goes on in the next batch, or 0 if an append ends with this batch. */
+export const unfinishedFromOf = (batch: Uint8Array): number => readBatchHeader(batch, 0).timestampMillis;
 
 export class BatchStage {
   #bytes = new Uint8Array(INITIAL_BYTES);
@@ -86,7 +86,7 @@ export class BatchStage {
   }
 
   /** Writes the header of the open batch, now that its size and entry count are known. */
-  close(unfinishedEntries = 0): void {
+  close(unfinishedFrom = 0): void {
     if (this.#count === 0) return;
     const batchBytes = this.#end - this.#start;
     assert(batchBytes >= BATCH_HEADER_BYTES + this.#count * ENTRY_HEADER_BYTES, 'entries follow a batch header');
@@ -95,7 +95,7 @@ export class BatchStage {
       sublog: this.#sublog,
       term: this.#term,
       firstIndex: this.#firstIndex,
-      timestampMillis: unfinishedEntries,
+      timestampMillis: unfinishedFrom,
       count: this.#count,
     });
     this.#count = 0;
@@ -117,7 +117,7 @@ export class BatchStage {
 
   #split(unfinishedEntries: number): void {
     const { nextIndex } = this;
-    this.close(unfinishedEntries);
+    this.close(unfinishedEntries === 0 ? 0 : nextIndex - unfinishedEntries);
     this.begin(this.#sublog, this.#term, nextIndex);
   }
 

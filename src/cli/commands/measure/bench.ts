@@ -101,7 +101,7 @@ const options = {
     description:
       'append: commands that the state machine only counts; synthetic: entries that no state machine sees; set: ' +
       'commands to the key-value store; kv: SET through the Redis protocol; journal: the storage alone, without a ' +
-      'cluster; get and scan: reads of that storage, at random or in order; auto: `set` with --against, ' +
+      'cluster; get and scan: reads of 256 MiB in that storage, at random or in order; auto: `set` with --against, ' +
       '`synthetic` for a running cluster, otherwise `append`.',
     defaultValue: 'auto',
     choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal', 'get', 'scan'],

@@ -23,13 +23,13 @@ const options = {
   }),
   markLost: integer({
     description:
-      'Mark the damaged entries of a DurableLog as lost, and keep the rest. Give their number, as `repair` lists it.',
+      'Mark the damaged entries of a DurableLog as lost, and keep the rest. Give their count, as `repair` lists it.',
     minimum: 1,
     maximum: Number.MAX_SAFE_INTEGER,
   }),
   truncate: integer({
     description:
-      'Remove the entries of a DurableLog from the first damaged one on. Give their number, as `repair` lists it.',
+      'Remove the entries of a DurableLog from the first damaged one on. Give their count, as `repair` lists it.',
     minimum: 1,
     maximum: Number.MAX_SAFE_INTEGER,
   }),
@@ -53,7 +53,7 @@ function describeChoice(choice: EntryRepair): [string, string][] {
       ? 'keep all other entries; readers need `onLost` to pass the gap'
       : 'leave no gap, as `truncateSuffix` does';
   return [
-    [kind === 'markLost' ? 'either' : 'or', `${FLAGS[kind]} ${countOf(choice)} --apply, to ${effect}`],
+    ['choice', `${FLAGS[kind]} ${countOf(choice)} --apply, to ${effect}`],
     ['', `loses ${loses.slice(0, MAX_RANGES).map(describeRange).join(', ')}${more}`],
   ];
 }
@@ -185,6 +185,7 @@ export const repair = defineCommand({
       for (const segment of repaired.headers) print(`restored a header of ${segment}`);
       const saved = choice !== null && 'kind' in choice ? 'the log as it was in' : 'the data that was cut off as';
       for (const name of repaired.setAside) print(`saved ${saved} ${name}`);
+      if (choice === null && repaired.headers.length === 0) print('nothing was changed');
       printPlan(after);
     }
     return opens(after) ? EXIT.done : EXIT.foundWrong;

@@ -1,4 +1,5 @@
 /** `inspect`: shows the contents of a scribe's journal. Only reads files, so the scribe may be running. */
+import { formatCounted } from '../../../base/format.ts';
 import { type InspectReport, inspectDirectory } from '../../../storage/journal-tools.ts';
 import { CLUSTER_SUBLOG, DURABLE_LOG_OWNER } from '../../../storage/journal-types.ts';
 import { describeRange } from '../../../storage/log-reader.ts';
@@ -20,8 +21,8 @@ const options = {
 
 /** Labels a sublog (one of the logs in a journal) with its number, and with what it holds. */
 function nameOf(sublog: number, owner: string | undefined): string {
-  if (sublog === CLUSTER_SUBLOG) return `${sublog} (entries)`;
-  return `${sublog} (${owner === DURABLE_LOG_OWNER ? "not a cluster's" : 'a shard of a named machine'})`;
+  if (owner === DURABLE_LOG_OWNER) return `${sublog}`;
+  return `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : 'a shard of a named machine'})`;
 }
 const sizeOf = ({ bytes, snapshotBytes }: InspectReport['logs'][number]): string =>
   formatBytes(bytes) + (snapshotBytes === undefined ? '' : `, and a snapshot of ${formatBytes(snapshotBytes)}`);
@@ -39,20 +40,11 @@ async function inspectJournal(directory: string, maxBlocks: number): Promise<Ins
 export const failureToJson = (failure: InspectReport['failure']): object | null =>
   failure === null ? null : { ...failure, error: { code: failure.error.code, message: failure.error.message } };
 
-/**
- * Describes the damaged blocks that recovery would keep. Recovery keeps a damaged block if checksums show which of the
- * block's batches are intact.
- *
- * @param isLogDamaged True if a log still needs a batch that cannot be read.
- */
-function describeDamagedBlocks(
-  { damagedBlocks, rebuiltBlocks }: InspectReport['report'],
-  isLogDamaged: boolean,
-): string {
-  const counted = `${damagedBlocks} damaged blocks in which checksums show what is intact`;
-  if (isLogDamaged) return counted;
-  if (rebuiltBlocks > 0) return `${counted}, ${rebuiltBlocks} of them with a rebuilt header`;
-  return `${counted}, repaired: no log needs their unreadable parts`;
+/** Describes the damage that recovery has found in blocks, if no log needs a batch that cannot be read. */
+function describeHarmless({ damagedBlocks, rebuiltBlocks }: InspectReport['report']): string[] {
+  if (rebuiltBlocks > 0) return [`${formatCounted(rebuiltBlocks, 'block')} with a damaged header, which was rebuilt`];
+  if (damagedBlocks === 0) return [];
+  return [`${formatCounted(damagedBlocks, 'block')} with damage only in data that was replaced or dropped`];
 }
 
 /**
@@ -60,11 +52,14 @@ function describeDamagedBlocks(
  * `damaged` journal opens, but cannot read some entries. A `torn` journal opens after dropping a write that a crash
  * interrupted. A `refused` journal does not open.
  */
-export function describeVerdict({ identity, verdict, failure, report, damage }: InspectReport): string {
-  const elsewhere = identity?.scribeId === DURABLE_LOG_OWNER ? '' : ' to fetch from other scribes';
-  const blocks = report.damagedBlocks === 0 ? '' : `, ${describeDamagedBlocks(report, damage.length > 0)}`;
-  const damaged = `${blocks}${damage.length === 0 ? '' : `, ${damage.length} damaged batches${elsewhere}`}`;
-  if (verdict === 'clean') return `${damage.length > 0 ? 'damaged: the journal opens' : 'clean'}${damaged}`;
+export function describeVerdict({ identity, verdict, failure, report, damage, lost }: InspectReport): string {
+  const elsewhere = identity?.scribeId === DURABLE_LOG_OWNER ? '' : ', to fetch from other scribes';
+  const unreadable = `${damage.length === 1 ? 'a batch' : `${formatCount(damage.length)} batches`} cannot be read`;
+  const found = damage.length > 0 ? [unreadable + elsewhere] : describeHarmless(report);
+  const lostCount = lost.reduce((sum, { from, to }) => sum + to - from + 1, 0);
+  if (lostCount > 0) found.push(`entries that a repair has marked as lost: ${formatCount(lostCount)}`);
+  const damaged = found.map((it) => `; ${it}`).join('');
+  if (verdict === 'clean') return `${damage.length > 0 ? 'damaged: the structure is sound' : 'clean'}${damaged}`;
   if (verdict === 'torn')
     return `torn: ${report.tornBytes} bytes after the end of the journal were never acknowledged and would be dropped${damaged}`;
   return `refused: ${failure?.error.code}: ${failure?.error.message}`;
@@ -74,9 +69,11 @@ function printFound(found: InspectReport): void {
   const { identity, segments, logs, blocks, report, damage } = found;
   print(
     formatTable([
-      ['scribe', identity?.scribeId ?? 'unknown'],
+      identity?.scribeId === DURABLE_LOG_OWNER
+        ? ['owner', 'a DurableLog']
+        : ['scribe', identity?.scribeId ?? 'unknown'],
       ['storage uuid', identity?.storageUuid ?? 'unknown'],
-      ['cluster', identity?.clusterId ?? 'unknown'],
+      ...(identity?.scribeId === DURABLE_LOG_OWNER ? [] : [['cluster', identity?.clusterId ?? 'unknown']]),
       ['blocks', formatCount(report.blocks)],
       ['batches', formatCount(report.batches)],
       ['bytes', formatCount(report.bytes)],

@@ -157,7 +157,11 @@ class Journal implements Omit<NativeJournal, OnlyForDurableLog> {
       for (const batch of this.#logs.batches) this.#isReadable(batch);
     });
     this.#repeat(SPACE_MILLIS, () => this.#checkSpace());
-    return { identity: this.#disk.identity, report: { tail: 'clean' } as RecoveryReport };
+    return {
+      identity: this.#disk.identity,
+      report: { tail: 'clean' } as RecoveryReport,
+      recoveredDamage: this.damage(),
+    };
   }
 
   append(encoded: Uint8Array, stamp?: number): number {
