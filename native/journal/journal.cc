@@ -50,6 +50,7 @@ Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& direct
   const auto has = [&](const char* name) {
     return std::find(names.value().begin(), names.value().end(), name) != names.value().end();
   };
+  if (!has(kIdentityName) && has(kCopyingName)) return InterruptedCopy(directory);
   if (!has(kIdentityName) && has(kFormattingName)) {
     return Status(Code::kNotFormatted, directory + ": formatting was interrupted; format it again");
   }

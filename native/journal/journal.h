@@ -349,6 +349,7 @@ class Journal {
 
 inline constexpr char kIdentityName[] = "IDENTITY";
 inline constexpr char kFormattingName[] = "FORMATTING";
+inline constexpr char kCopyingName[] = "COPYING";
 inline constexpr char kLockName[] = "LOCK";
 
 // Returns the properties of the file system that holds `directory`. Lock the directory first: this function opens the
@@ -357,11 +358,16 @@ inline constexpr char kLockName[] = "LOCK";
 Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered);
 // The steps that make a new journal, for Format() and for a copy (journal_create.cc). The caller writes the segments
 // between BeginJournal() and CompleteJournal(). `sequence` is the number of a block that it has made durable, or 0.
-// RemoveLeftovers() deletes the segments of a journal that was begun and not completed.
-Result<std::unique_ptr<DirectoryLock>> LockEmptyDirectory(FileSystem& files, const std::string& directory);
-Status BeginJournal(FileSystem& files, const std::string& directory, const Identity& identity);
-Status CompleteJournal(FileSystem& files, const std::string& directory, const Identity& identity, uint64_t sequence);
-Status RemoveLeftovers(FileSystem& files, const std::string& directory);
+// RemoveLeftovers() deletes the segments of a journal that was begun and not completed. Until a journal is complete,
+// its identity is in the file `marker`: kFormattingName or kCopyingName.
+Result<std::unique_ptr<DirectoryLock>> LockEmptyDirectory(FileSystem& files, const std::string& directory,
+                                                          const char* marker);
+Status BeginJournal(FileSystem& files, const std::string& directory, const char* marker, const Identity& identity);
+Status CompleteJournal(FileSystem& files, const std::string& directory, const char* marker, const Identity& identity,
+                       uint64_t sequence);
+Status RemoveLeftovers(FileSystem& files, const std::string& directory, const char* marker);
+// The error for a directory in which a copy was begun and not completed.
+Status InterruptedCopy(const std::string& directory);
 // Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the superblock.
 Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory);
 

@@ -28,14 +28,19 @@ bool IsAllowedBeforeFormat(const std::string& name) {
          name == "tls" || name == "bootstrap";
 }
 
-// Lists the files that an interrupted creation of this journal left behind. Returns an error if there are other files.
-Result<std::vector<std::string>> Leftovers(FileSystem& files, const std::string& directory) {
+// Lists the files that an interrupted creation with `marker` left behind. Returns an error if there are other files.
+Result<std::vector<std::string>> Leftovers(FileSystem& files, const std::string& directory, std::string_view marker) {
   Result<std::vector<std::string>> names = files.List(directory);
   if (!names.ok()) return names;
-  const bool half_made = std::find(names.value().begin(), names.value().end(), kFormattingName) != names.value().end();
+  const auto has = [&](std::string_view name) {
+    return std::find(names.value().begin(), names.value().end(), name) != names.value().end();
+  };
+  // Whoever formats there has probably restored this copy, and would go on with an empty log in its place.
+  if (marker != kCopyingName && has(kCopyingName)) return InterruptedCopy(directory).As(Code::kNotEmpty);
+  const bool half_made = has(marker);
   std::vector<std::string> leftovers;
   for (const std::string& name : names.value()) {
-    if (IsAllowedBeforeFormat(name)) continue;
+    if (name == marker || IsAllowedBeforeFormat(name)) continue;
     const bool ours = name == kSuperblockName || ParseSegmentName(name).has_value();
     if (!half_made || !ours) return Status(Code::kNotEmpty, directory + ": not empty, it contains " + name);
     leftovers.push_back(name);
@@ -84,19 +89,26 @@ Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Ident
 
 }  // namespace
 
-Result<std::unique_ptr<DirectoryLock>> LockEmptyDirectory(FileSystem& files, const std::string& directory) {
+Status InterruptedCopy(const std::string& directory) {
+  return Status(
+      Code::kNotFormatted,
+      directory + ": this copy of a log was interrupted, and is incomplete; use another backup, or repeat it");
+}
+
+Result<std::unique_ptr<DirectoryLock>> LockEmptyDirectory(FileSystem& files, const std::string& directory,
+                                                          const char* marker) {
   if (Status status = files.MakeDirectory(directory); !status.ok()) return status;
   // Check for unrelated files twice: before creating the lock file, so that a wrong directory stays unchanged, and
   // again while holding the lock.
-  if (auto leftovers = Leftovers(files, directory); !leftovers.ok()) return leftovers.status();
+  if (auto leftovers = Leftovers(files, directory, marker); !leftovers.ok()) return leftovers.status();
   Result<std::unique_ptr<DirectoryLock>> lock = files.Lock(JoinPath(directory, kLockName));
   if (!lock.ok()) return lock;
-  if (Status status = RemoveLeftovers(files, directory); !status.ok()) return status;
+  if (Status status = RemoveLeftovers(files, directory, marker); !status.ok()) return status;
   return lock;
 }
 
-Status RemoveLeftovers(FileSystem& files, const std::string& directory) {
-  Result<std::vector<std::string>> leftovers = Leftovers(files, directory);
+Status RemoveLeftovers(FileSystem& files, const std::string& directory, const char* marker) {
+  Result<std::vector<std::string>> leftovers = Leftovers(files, directory, marker);
   if (!leftovers.ok()) return leftovers.status();
   for (const std::string& name : leftovers.value()) {
     if (Status status = files.Remove(JoinPath(directory, name)); !status.ok()) return status;
@@ -104,14 +116,15 @@ Status RemoveLeftovers(FileSystem& files, const std::string& directory) {
   return Status();
 }
 
-Status BeginJournal(FileSystem& files, const std::string& directory, const Identity& identity) {
-  const Status status = WriteIdentity(files, JoinPath(directory, kFormattingName), identity);
+Status BeginJournal(FileSystem& files, const std::string& directory, const char* marker, const Identity& identity) {
+  const Status status = WriteIdentity(files, JoinPath(directory, marker), identity);
   return status.ok() ? files.SyncDirectory(directory) : status;
 }
 
-Status CompleteJournal(FileSystem& files, const std::string& directory, const Identity& identity, uint64_t sequence) {
+Status CompleteJournal(FileSystem& files, const std::string& directory, const char* marker, const Identity& identity,
+                       uint64_t sequence) {
   Status status = WriteSuperblock(files, directory, identity, sequence);
-  if (status.ok()) status = files.Rename(JoinPath(directory, kFormattingName), JoinPath(directory, kIdentityName));
+  if (status.ok()) status = files.Rename(JoinPath(directory, marker), JoinPath(directory, kIdentityName));
   if (status.ok()) status = files.SyncDirectory(directory);
   return status.ok() ? files.SyncDirectory(Parent(directory)) : status;
 }
@@ -121,11 +134,11 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
   Identity identity = options.identity;
   identity.created_millis = files.NowMillis();
   identity.is_extended = options.first_segment_bytes != 0;
-  Result<std::unique_ptr<DirectoryLock>> lock = LockEmptyDirectory(files, directory);
+  Result<std::unique_ptr<DirectoryLock>> lock = LockEmptyDirectory(files, directory, kFormattingName);
   if (!lock.ok()) return lock.status();
   Result<Volume> volume = ChooseVolume(files, directory, options.allow_buffered);
   if (!volume.ok()) return volume.status();
-  if (Status status = BeginJournal(files, directory, identity); !status.ok()) return status;
+  if (Status status = BeginJournal(files, directory, kFormattingName, identity); !status.ok()) return status;
 
   SegmentHeader first;
   first.cluster_id = identity.cluster_id;
@@ -144,7 +157,7 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
     return status;
   }
   if (Status status = WriteGenesis(files, options, identity, volume.value(), first); !status.ok()) return status;
-  return CompleteJournal(files, directory, identity, 0);
+  return CompleteJournal(files, directory, kFormattingName, identity, 0);
 }
 
 }  // namespace scriptorium

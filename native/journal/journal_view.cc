@@ -121,17 +121,18 @@ Status JournalView::CopyTo(const std::string& directory, const std::function<boo
     needed.push_back(header);
     total_bytes += header.segment_bytes;
   }
-  Result<std::unique_ptr<DirectoryLock>> target_lock = LockEmptyDirectory(files_, directory);
+  Result<std::unique_ptr<DirectoryLock>> target_lock = LockEmptyDirectory(files_, directory, kCopyingName);
   if (!target_lock.ok()) return target_lock.status();
-  Status status = BeginJournal(files_, directory, identity_);
+  Status status = BeginJournal(files_, directory, kCopyingName, identity_);
   uint64_t copied_bytes = 0;
   for (auto header = needed.begin(); header != needed.end() && status.ok(); copied_bytes += header++->segment_bytes) {
     status = go_on(copied_bytes, total_bytes) ? CopySegment(*header, directory)
                                               : Status(Code::kClosed, "the copy was abandoned");
   }
   if (status.ok()) status = files_.SyncDirectory(directory);
-  if (status.ok()) status = CompleteJournal(files_, directory, identity_, recovered_.report.last_sequence);
-  if (!status.ok()) (void)RemoveLeftovers(files_, directory);
+  if (status.ok())
+    status = CompleteJournal(files_, directory, kCopyingName, identity_, recovered_.report.last_sequence);
+  if (!status.ok()) (void)RemoveLeftovers(files_, directory, kCopyingName);
   return status;
 }
 

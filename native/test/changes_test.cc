@@ -527,6 +527,12 @@ TEST("a crash at any operation of a copy leaves either no journal or the whole c
         const auto view = JournalView::Open(*after, kCopy, {});
         if (!view.ok()) {
           CHECK(!status.ok() && view.status().code() != Code::kCorrupt);
+          // An application that creates its log if it is missing must not replace a part of a backup with an empty log.
+          const auto names = after->List(kCopy);
+          if (names.ok() && std::ranges::count(names.value(), SegmentName(1)) > 0) {
+            CHECK_CODE(LockEmptyDirectory(*after, kCopy, kFormattingName).status(), Code::kNotEmpty);
+            CHECK_OK(LockEmptyDirectory(*after, kCopy, kCopyingName).status());
+          }
           continue;
         }
         CHECK_EQUAL(TextOf(*view.value()).value(), writer.Text());

@@ -30,7 +30,10 @@ const PROGRESS_MILLIS = 1000;
  * process may have created them and crashed before syncing them.
  */
 export async function makeParents(directory: string): Promise<void> {
-  await mkdir(dirname(directory), { recursive: true, mode: 0o750 });
+  await mkdir(dirname(directory), { recursive: true, mode: 0o750 }).catch((error: unknown) => {
+    // What exists is a file in the place of a parent, and not `directory` itself.
+    throw codeOf(error) === 'EEXIST' ? Object.assign(error as Error, { code: 'ENOTDIR' }) : error;
+  });
   for (let path = await realpath(dirname(directory)); path !== dirname(path); path = dirname(path)) {
     await syncFolderIfSupported(dirname(path)).catch((error: unknown) => {
       if (!['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error))) throw error;
@@ -55,6 +58,7 @@ export async function copyJournal(
     if (signal?.aborted === true) close();
     signal?.addEventListener('abort', close);
     await making(to, makeParents(to));
+    await making(to, mkdir(to, { recursive: true, mode: 0o750 }));
     const doubt = await view.copyTo(to);
     if (doubt !== '') warn(`a power cut may take the copy of a log, because ${doubt}`);
   } finally {

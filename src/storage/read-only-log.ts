@@ -54,7 +54,8 @@ export class ReadOnlyLog extends LogReader {
    * @example
    * await using reader = await DurableLog.openReadOnly({ directory: './orders' });
    * await reader.refresh();
-   * @throws CORRUPT, UNCERTAIN_TAIL, IO_ERROR, CLOSED; OVERLOADED as for `openReadOnly`.
+   * @throws CORRUPT, UNCERTAIN_TAIL, IO_ERROR, CLOSED; OVERLOADED as for `openReadOnly`; WRONG_IDENTITY if another log
+   * has taken the place of this one, which every later read then throws too.
    */
   refresh(): Promise<void> {
     return this.#view.refresh();

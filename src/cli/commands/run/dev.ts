@@ -263,7 +263,10 @@ export const dev = defineCommand({
     const isNew = !existsSync(clusterFileIn(settings.dir));
     const why = isNew && wanted !== null ? await whyNotEmptyStart(wanted.url, settings.startEmptyBeside) : null;
     if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `nothing was created in ${settings.dir}: ${why}`);
-    const stopped = waitForStopSignal();
+    let isStopped = false;
+    const stopped = waitForStopSignal().then(() => {
+      isStopped = true;
+    });
     const { dir, scribeCount: scribes, workerCount: workers, basePort, startEmptyBeside } = settings;
     const archive = { ...archiveIn(settings), url: wanted?.url, readOnly: settings.archiveReadOnly };
     // In an existing cluster, start only one worker at first. It replays the log faster with the processors to itself.
@@ -306,6 +309,7 @@ export const dev = defineCommand({
         await stopped;
       }
     } catch (error) {
+      if (isStopped) return EXIT.done; // Ctrl+C also ends a server that is too young to ignore it.
       if (!isScriptoriumError(error) || !['HALTED', 'CODE_MISSING'].includes(error.code)) throw error;
       throw badOption(`--dir ${dir}: ${error.message}, or name another --dir for a new cluster`);
     } finally {
