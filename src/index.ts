@@ -1,5 +1,5 @@
 /**
- * The main entry point. {@link startNode} runs an {@link EmbeddedNode} of a cluster inside your program, and a {@link
+ * The main entry point. `ReplicatedLog.open` opens a log that survives the loss of a host. {@link startNode} runs an {@link EmbeddedNode} of a cluster inside your program, and a {@link
  * Client} calls a cluster from outside.
  * @packageDocumentation
  */
@@ -69,6 +69,7 @@ export type {
   NamedMachines,
 } from './embed/machines/types.ts';
 export type { EmbeddedNode, NodeEvents, RemovalOptions, StopOptions } from './embed/node.ts';
+export { ReplicatedLog, type ReplicatedLogOptions } from './embed/replicated-log.ts';
 export type { NodeStatus } from './embed/requests.ts';
 export { type NodeOptions, startNode } from './embed/start-node.ts';
 export {
@@ -132,5 +133,17 @@ export {
 } from './ops/operator/files/cluster-file.ts';
 export { type MachineRollback, planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
 export { type ClusterPeers, type StartWorkerOptions, startWorker } from './start-worker.ts';
+export type {
+  CapturedState,
+  Log,
+  LogAppendOptions,
+  LogChangeOptions,
+  LogEntry,
+  LogFollowOptions,
+  LogReadOptions,
+  LogSummary,
+  ReadableLog,
+  SavedSnapshot,
+} from './storage/log.ts';
 export type { Settings } from './wire/client-protocol.ts';
 export type { Chunk, Snapshot } from './wire/snapshot.ts';

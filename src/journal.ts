@@ -22,9 +22,20 @@ export { DurableLog, type DurableLogStats } from './storage/durable-log.ts';
 export { type FileRepairs, type InspectReport, inspectDirectory } from './storage/journal-tools.ts';
 export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
 export type {
+  CapturedState,
+  Log,
+  LogAppendOptions,
+  LogChangeOptions,
+  LogEntry,
+  LogFollowOptions,
+  LogReadOptions,
+  LogSummary,
+  ReadableLog,
+  SavedSnapshot,
+} from './storage/log.ts';
+export type {
   EntryRange,
   FollowOptions,
-  LogEntry,
   LogReader,
   LogSnapshot,
   LostOptions,
@@ -39,4 +50,4 @@ export {
   type RepairPlan,
   repairDirectory,
 } from './storage/repair.ts';
-export type { AppendOptions, CapturedState, SkipOptions, Sublog, ValueOptions } from './storage/sublog.ts';
+export type { AppendOptions, SkipOptions, Sublog, ValueOptions } from './storage/sublog.ts';

@@ -17,6 +17,7 @@ export type {
   AppendOptions,
   FenceOptions,
   FollowOptions,
+  ImportOptions,
   NamedLog,
   ReadOptions,
   TrimOptions,
@@ -44,3 +45,15 @@ export type {
   ProposeOptions,
 } from './node/client/log-service.ts';
 export type { Sharded } from './node/client/sharded.ts';
+export type {
+  CapturedState,
+  Log,
+  LogAppendOptions,
+  LogChangeOptions,
+  LogEntry,
+  LogFollowOptions,
+  LogReadOptions,
+  LogSummary,
+  ReadableLog,
+  SavedSnapshot,
+} from './storage/log.ts';

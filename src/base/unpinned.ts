@@ -22,6 +22,8 @@ export const isUnpinned = (memory: ArrayBufferLike): boolean => memory.byteLengt
  * Returns `view` or a copy of it. The result keeps at most 8 KiB alive, or four times its own size if that is more. It
  * is a Buffer if `view` is one.
  */
+export function unpinned(view: Buffer): Buffer;
+export function unpinned(view: Uint8Array): Uint8Array;
 export function unpinned(view: Uint8Array): Uint8Array {
   const { length } = view;
   if (view.buffer.byteLength <= maxPinnedBytesOf(length)) return view;

@@ -165,7 +165,7 @@ export class ChangeOrder {
    * Makes a change that is not an append. `prepare` runs now: it validates and copies the arguments, and returns the
    * function that makes the change at its turn. `bytes` is the room that the change waits for.
    */
-  change(exemption: Exemption, prepare: () => () => Promise<void> | undefined, bytes = 0): Promise<void> {
+  change<Result>(exemption: Exemption, prepare: () => () => Promise<Result> | Result, bytes = 0): Promise<Result> {
     return new Promise((resolve) => {
       try {
         const granted = this.enter(exemption);
@@ -183,6 +183,24 @@ export class ChangeOrder {
     });
   }
 
+  /**
+   * Makes the change that gives the log a new writer. No refusal of an earlier writer stops this change, or those of the
+   * new writer. The fence keeps the earlier writers out instead.
+   */
+  changeWriter<Result>(apply: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.enter(null);
+      this.#queue.inTurn(0, () => {
+        try {
+          resolve(apply());
+          this.#stop = null;
+        } catch (error) {
+          reject(error);
+        }
+      });
+    });
+  }
+
   /** Refuses a change that was just called. Earlier changes that still wait for room are not affected. */
   refuseInTurn(fail: Fail, error: unknown): void {
     if (this.#stop === null) this.#queue.inTurn(0, () => this.refuse(fail, error));
@@ -191,6 +209,11 @@ export class ChangeOrder {
 
   /** Refuses a change whose turn has come, and stops the log until the refusal is reported. */
   refuse(fail: Fail, error: unknown): void {
+    // A fenced writer can leave no hole, since its later changes are fenced too. And it must not stop its successor.
+    if (isScriptoriumError(error) && error.code === 'FENCED') {
+      fail(rejected(error));
+      return;
+    }
     if (this.#stop !== null) {
       this.#stop.calls.push({ fail, error });
       return;
@@ -198,7 +221,7 @@ export class ChangeOrder {
     const stop: Stop = { cause: error, calls: [{ fail, error }], laterError: null };
     this.#stop = stop;
     this.#queue.afterEarlier(() => {
-      this.#stop = null;
+      if (this.#stop === stop) this.#stop = null;
       for (const call of stop.calls) call.fail(rejected(call.error));
     });
   }

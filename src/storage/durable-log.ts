@@ -200,10 +200,11 @@ export class DurableLog extends Sublog {
    *
    * A file system that may lose synced data, such as tmpfs, takes the copy with a warning of the process.
    * The space of dropped entries comes back only when the backup has ended. A copy that was interrupted is no log: `open`
-   * rejects it with NOT_FORMATTED, and a further backup may use its directory.
+   * rejects it, even with `create`, and a further backup may use its directory.
    * @example await log.backup('./backups/monday');
-   * @throws NOT_EMPTY, NO_SPACE, READ_ONLY, IO_ERROR, BAD_OPTION; CLOSED if the log is closed before the files are copied;
-   * CORRUPT if entries are damaged, in which case the copy stays and has all other entries.
+   * @throws NOT_EMPTY, NO_SPACE, READ_ONLY, IO_ERROR, BAD_OPTION; LOCKED if another backup is writing to `directory`;
+   * CLOSED if the log is closed before the files are copied; CORRUPT if entries are damaged, in which case the copy stays
+   * and has all other entries.
    */
   async backup(directory: string, options: BackupOptions = {}): Promise<void> {
     const { journal, logs, commit, queue } = this.#parts;

@@ -17,7 +17,7 @@ import type {
   RecoveryReport,
 } from './journal-types.ts';
 import { afterLateWrites } from './late-writes.ts';
-import { asUserSees, isHidden, snapshotSublog, storedSnapshot, visibleLogs } from './log-snapshots.ts';
+import { asUserSees, hiddenStateOf, isHidden, snapshotSublog, visibleLogs } from './log-snapshots.ts';
 import { makeScratchDirectory } from './scratch-directory.ts';
 
 /** What a directory holds, and whether it can be opened. */
@@ -70,7 +70,7 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
   return visibleLogs([...byNumber.keys()]).map((sublog) => {
     const { logStart = NO_ENTRY, tail = NO_ENTRY, bytes = 0 } = byNumber.get(sublog) ?? {};
     const hidden = byNumber.get(snapshotSublog(sublog));
-    const snapshot = hidden && storedSnapshot(hidden);
+    const snapshot = hidden && hiddenStateOf(hidden).snapshot;
     return { sublog, logStart, tail, bytes, ...(snapshot && { snapshotBytes: snapshot.bytes }) };
   });
 }

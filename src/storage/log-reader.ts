@@ -12,6 +12,15 @@ import { BOOLEAN, checkArgument, FUNCTION, INDEX, integer, optionsCheck, SIGNAL 
 import { assert } from '../core/assert.ts';
 import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 import { codeOf } from './file-errors.ts';
+import {
+  beyondTail,
+  type LogEntry,
+  type LogFollowOptions,
+  type LogReadOptions,
+  type LogSummary,
+  type ReadableLog,
+  type SavedSnapshot,
+} from './log.ts';
 import { type StoredSnapshot, snapshotSublog } from './log-snapshots.ts';
 import { CutWatch, type LogState } from './log-state.ts';
 import type { Logs } from './logs.ts';
@@ -37,43 +46,11 @@ export interface LostOptions {
   readonly onLost?: (range: EntryRange) => void;
 }
 
-/** Options of `read`. */
-export interface ReadOptions extends LostOptions {
-  /**
-   * Index of the first entry that is wanted.
-   * @defaultValue `firstIndex`; with `reverse`, `lastIndex`
-   */
-  readonly from?: number;
-  /**
-   * Maximum number of entries. Those that are passed to `onLost` count too.
-   * @defaultValue all
-   */
-  readonly limit?: number;
-  /**
-   * Whether to read from newer entries to older ones.
-   * @defaultValue false
-   */
-  readonly reverse?: boolean;
-}
+/** Options of `read`. Entries that are passed to `onLost` count towards `limit`. */
+export interface ReadOptions extends LogReadOptions, LostOptions {}
 
 /** Options of `follow`. */
-export interface FollowOptions extends LostOptions {
-  /**
-   * Index of the first entry that is wanted.
-   * @defaultValue `firstIndex`
-   */
-  readonly from?: number;
-  /** Ends the iteration, without an error. */
-  readonly signal?: AbortSignal;
-}
-
-/** What `read` and `follow` yield. */
-export interface LogEntry {
-  /** The entry's place in its log, from 1. */
-  readonly index: number;
-  /** The entry's bytes. You may keep them: they hold at most 8 KiB of memory, or four times their size. */
-  readonly bytes: Buffer;
-}
+export interface FollowOptions extends LogFollowOptions, LostOptions {}
 
 /** What `readAll` yields. */
 export interface SublogEntry extends LogEntry {
@@ -81,19 +58,8 @@ export interface SublogEntry extends LogEntry {
   readonly sublog: number;
 }
 
-/**
- * A snapshot that `saveSnapshot` has stored. Iterate over it to get its pieces, each verified against its checksum. The
- * iteration throws RANGE_GONE if a newer snapshot has replaced this one. It can also throw CORRUPT, ENTRIES_LOST,
- * IO_ERROR or CLOSED.
- */
-export interface LogSnapshot extends AsyncIterable<Buffer> {
-  /**
-   * Index of the last entry that the snapshot covers. Continue with `read({ from: index + 1 })`. That call throws
-   * RANGE_GONE if a newer snapshot has since replaced the entry at `index + 1`.
-   */
-  readonly index: number;
-  /** Total size of all pieces in bytes. */
-  readonly byteLength: number;
+/** The snapshot of a log on one disk. Each piece is verified against its checksum. */
+export interface LogSnapshot extends SavedSnapshot {
   /**
    * Iterates over the pieces, like the snapshot itself, but can go on after pieces that a repair has marked as lost.
    * @example const pieces = log.snapshot?.read({ onLost: (lost) => console.log('lost', lost) });
@@ -155,6 +121,9 @@ async function* readForwards(
   const isStopped = (): boolean => isFollowing && (signal?.aborted === true || source.isClosed());
   let next = options.from;
   let last = to;
+  const isBeyondTail = (): boolean => next > log.lastIndex + 1 && !cuts.isBehind && !isStopped();
+  if (isFollowing && isBeyondTail()) await source.refresh?.();
+  if (isBeyondTail()) throw beyondTail(next, log.lastIndex);
   let refreshedAt = 0;
   function* entriesOf(cursor: BatchCursor, end: number): Group {
     while (cursor.next() && cursor.index <= end && !cuts.isBehind && !isStopped()) {
@@ -246,7 +215,7 @@ async function* readPieces(logs: Logs, log: LogState, stored: StoredSnapshot, op
   } catch (error) {
     const cause = explained(logs, error);
     if (!isScriptoriumError(cause) || cause.code === 'ENTRIES_LOST') throw cause;
-    const why = log.snapshot?.firstPiece === firstPiece ? cause.message : 'a newer snapshot has replaced it';
+    const why = log.hidden.snapshot?.firstPiece === firstPiece ? cause.message : 'a newer snapshot has replaced it';
     throw new ScriptoriumError(cause.code, `the snapshot of log ${sublog} cannot be read: ${why}`, { cause });
   }
 }
@@ -287,7 +256,7 @@ export function readAll(logs: Logs, options: LostOptions): Entries<SublogEntry> 
 }
 
 /** The methods that read one log. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
-export class LogReader {
+export class LogReader implements ReadableLog {
   readonly #logs: Logs;
   readonly #log: LogState;
 
@@ -321,13 +290,31 @@ export class LogReader {
   /** The newest complete snapshot, or null. */
   get snapshot(): LogSnapshot | null {
     const log = this.#log;
-    const stored = log.snapshot;
+    const stored = log.hidden.snapshot;
     if (stored === null) return null;
     const read = (options: LostOptions = {}): Entries<Buffer> => {
       checkLostOptions(options);
       return readPieces(this.#logs, log, stored, options);
     };
     return { index: log.firstIndex - 1, byteLength: stored.bytes, read, [Symbol.asyncIterator]: () => read() };
+  }
+
+  /**
+   * Resolves with `snapshot`. Unlike that property, this method also exists on a replicated log.
+   * @example for await (const piece of (await log.loadSnapshot()) ?? []) console.log(piece);
+   */
+  async loadSnapshot(): Promise<LogSnapshot | null> {
+    return this.snapshot;
+  }
+
+  /**
+   * Resolves with `firstIndex`, `lastIndex` and the fence. Unlike those properties, this method also exists on a
+   * replicated log.
+   * @example const { lastIndex } = await log.status();
+   */
+  async status(): Promise<LogSummary> {
+    const { firstIndex, lastIndex, hidden } = this.#log;
+    return { firstIndex, lastIndex, fence: hidden.fence };
   }
 
   /**
@@ -360,7 +347,7 @@ export class LogReader {
    * ahead of its caller.
    * @example for await (const { index, bytes } of log.read({ reverse: true, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an entry that was already yielded
-   * (the error then has `nextIndex`); CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED.
+   * (the error then has `nextIndex`); BEYOND_TAIL if `from` is above `lastIndex + 1`; CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkReadOptions(options);
@@ -386,7 +373,8 @@ export class LogReader {
    * looks for new entries at most 100 ms apart, and keeps the process alive meanwhile.
    * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
    * @throws RANGE_GONE if the entry to yield next was dropped. RANGE_GONE with `nextIndex` if `truncateSuffix` removed
-   * an entry that the iteration has already passed. CORRUPT, ENTRIES_LOST, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
+   * an entry that the iteration has already passed. BEYOND_TAIL if `from` is above `lastIndex + 1`. CORRUPT,
+   * ENTRIES_LOST, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);

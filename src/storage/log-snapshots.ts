@@ -7,22 +7,25 @@
  *
  * The journal can store a little metadata with each log, called the log's value. The hidden log's value holds the index
  * at which the valid snapshot ends, so writing the value switches to a new snapshot atomically. Any entries after that
- * index belong to an unfinished snapshot.
+ * index belong to an unfinished snapshot. That value also holds the fence of log N, because the value of log N itself
+ * belongs to the user.
  */
-import { isBytes } from '../base/bytes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { integer } from '../base/options.ts';
-import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
 import { type Change, type DamagedRange, type SublogState, TERM } from './journal-types.ts';
+import type { StoredPieces } from './log.ts';
 
 /** Must equal `kFirstSnapshotSublog` in native/journal/journal.h. */
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
 /** A snapshot is written in parts of about this size, so that appends to other logs never wait long behind it. */
 const PART_BYTES = 256 * 1024;
-/** Size of a hidden log's value: u8 version, u64 index of the last piece in the hidden log, u64 bytes of all pieces. */
-const VALUE_BYTES = 17;
-const VERSION = 1;
+/**
+ * The size of a hidden log's value in each version. Version 1 is: u8 version, u64 index of the last piece in the hidden
+ * log, u64 bytes of all pieces. Version 2 goes on with: u8 whether there is a snapshot, u64 fence. A log that was never
+ * acquired gets version 1, which release 0.3.0 can read.
+ */
+const VALUE_BYTES: Readonly<Record<number, number>> = { 1: 17, 2: 26 };
 
 export const LOG_NUMBER = integer(0, FIRST_HIDDEN_SUBLOG - 1);
 export const snapshotSublog = (sublog: number): number => FIRST_HIDDEN_SUBLOG + sublog;
@@ -49,13 +52,33 @@ export interface StoredSnapshot {
   readonly bytes: number;
 }
 
-/** Decodes the location of the valid snapshot from the state of a hidden log. Returns null if there is no snapshot. */
-export function storedSnapshot({ logStart, value }: Pick<SublogState, 'logStart' | 'value'>): StoredSnapshot | null {
-  if (value === undefined) return null;
-  if (value.length !== VALUE_BYTES || value[0] !== VERSION)
+/** What a hidden log says about the user's log. */
+export interface HiddenState {
+  readonly snapshot: StoredSnapshot | null;
+  /** 0 if the log was never acquired. */
+  readonly fence: number;
+}
+
+export function hiddenStateOf({ logStart, value }: Pick<SublogState, 'logStart' | 'value'>): HiddenState {
+  if (value === undefined) return { snapshot: null, fence: 0 };
+  if (value.length !== VALUE_BYTES[value[0] ?? 0])
     throw new ScriptoriumError('UNSUPPORTED_FORMAT', 'a snapshot has a format that this version cannot read');
   const field = (offset: number): number => Number(Buffer.from(value).readBigUInt64LE(offset));
-  return { firstPiece: logStart.index + 1, lastPiece: field(1), bytes: field(9) };
+  const snapshot = { firstPiece: logStart.index + 1, lastPiece: field(1), bytes: field(9) };
+  return value[0] === 1 ? { snapshot, fence: 0 } : { snapshot: value[17] === 1 ? snapshot : null, fence: field(18) };
+}
+
+/** Encodes the value of a hidden log. */
+export function hiddenValueOf({ snapshot, fence }: HiddenState): Buffer {
+  const version = fence === 0 ? 1 : 2;
+  const value = Buffer.alloc(VALUE_BYTES[version]!);
+  value[0] = version;
+  value.writeBigUInt64LE(BigInt(snapshot?.lastPiece ?? 0), 1);
+  value.writeBigUInt64LE(BigInt(snapshot?.bytes ?? 0), 9);
+  if (version === 1) return value;
+  value[17] = Number(snapshot !== null);
+  value.writeBigUInt64LE(BigInt(fence), 18);
+  return value;
 }
 
 export const dropThrough = (sublog: number, index: number): Change => ({
@@ -64,17 +87,14 @@ export const dropThrough = (sublog: number, index: number): Change => ({
 });
 
 /** Returns the change to a hidden log that makes `snapshot` the valid snapshot, and drops all earlier pieces. */
-export function switchTo(hidden: number, snapshot: StoredSnapshot): Change {
-  const value = Buffer.alloc(VALUE_BYTES);
-  value[0] = VERSION;
-  value.writeBigUInt64LE(BigInt(snapshot.lastPiece), 1);
-  value.writeBigUInt64LE(BigInt(snapshot.bytes), 9);
-  return { ...dropThrough(hidden, snapshot.firstPiece - 1), value };
-}
+export const switchTo = (hidden: number, snapshot: StoredSnapshot, fence: number): Change => ({
+  ...dropThrough(hidden, snapshot.firstPiece - 1),
+  value: hiddenValueOf({ snapshot, fence }),
+});
 
 /** Returns the change to a hidden log that drops the pieces of an unfinished snapshot, or null if there are none. */
 export function dropUnfinished(hidden: number, state: SublogState): Change | null {
-  const lastPiece = storedSnapshot(state)?.lastPiece ?? 0;
+  const lastPiece = hiddenStateOf(state).snapshot?.lastPiece ?? 0;
   return state.tail.index > lastPiece ? { sublog: hidden, truncateFrom: lastPiece + 1 } : null;
 }
 
@@ -86,7 +106,7 @@ export function dropUnfinished(hidden: number, state: SublogState): Change | nul
 export async function writePieces(
   hidden: number,
   firstPiece: number,
-  pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  pieces: StoredPieces,
   write: (batch: Uint8Array) => Promise<void>,
 ): Promise<StoredSnapshot> {
   const stage = new BatchStage();
@@ -100,42 +120,15 @@ export async function writePieces(
     written.catch(() => {}); // Avoids an unhandled rejection. `written` is awaited later, unless `pieces` throws first.
     stage.clear();
   };
-  for await (const piece of pieces) {
-    checkPiece(piece);
-    const { length } = piece;
-    bytes += length;
-    for (let at = 0; at === 0 || at < length; at += MAX_ENTRY_BYTES) {
-      if (piece.length !== length)
-        throw new ScriptoriumError('BAD_OPTION', 'a piece of the snapshot was detached or resized while it was saved');
+  for await (const parts of pieces)
+    for (const piece of parts) {
+      bytes += piece.length;
       lastPiece += 1;
       if (stage.byteLength === 0) stage.begin(hidden, TERM, lastPiece);
-      stage.add(piece.length > MAX_ENTRY_BYTES ? piece.subarray(at, at + MAX_ENTRY_BYTES) : piece);
+      stage.add(piece);
       if (stage.byteLength >= PART_BYTES) await writeStage();
     }
-  }
   if (stage.byteLength > 0) await writeStage();
   await written;
   return { firstPiece, lastPiece, bytes };
-}
-
-function checkPiece(piece: unknown): void {
-  if (!isBytes(piece))
-    throw new ScriptoriumError('BAD_OPTION', 'each piece of a snapshot must be a Uint8Array that is not detached');
-}
-
-/**
- * Reads and copies all pieces of a live state now. Read later, they would include entries behind the snapshot's index,
- * and recovery would apply those entries a second time.
- */
-export function copyPieces(pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Uint8Array[] {
-  if (!(Symbol.iterator in pieces))
-    throw new ScriptoriumError(
-      'BAD_OPTION',
-      'no snapshot was saved, because writers could change your state while async pieces are read; return an array or ' +
-        'a synchronous generator, or read the pieces from a copy of the state and return `immutable: true` with them',
-    );
-  return Array.from(pieces, (piece) => {
-    checkPiece(piece);
-    return Buffer.from(piece);
-  });
 }

@@ -4,7 +4,7 @@
  */
 import { ScriptoriumError } from '../base/errors.ts';
 import type { SublogState } from './journal-types.ts';
-import { type StoredSnapshot, snapshotSublog, storedSnapshot } from './log-snapshots.ts';
+import { type HiddenState, hiddenStateOf, snapshotSublog } from './log-snapshots.ts';
 
 /** Returns what a journal knows about one of its logs. */
 export type StateOf = (sublog: number) => Pick<SublogState, 'logStart' | 'tail' | 'value'>;
@@ -51,8 +51,8 @@ export class LogState {
   value: Uint8Array | null = null;
   newestCut: TailCut = { from: 0, next: null };
   readonly #storedStateOf: StateOf;
-  /** Undefined until it is first read from the journal. Null if the log has no snapshot. */
-  #snapshot: StoredSnapshot | null | undefined;
+  /** Undefined until it is first read from the journal. */
+  #hidden: HiddenState | undefined;
 
   constructor(storedStateOf: StateOf, sublog: number) {
     this.#storedStateOf = storedStateOf;
@@ -66,16 +66,17 @@ export class LogState {
     this.firstIndex = logStart.index + 1;
     this.lastIndex = tail.index;
     this.value = value;
-    this.#snapshot = undefined;
+    this.#hidden = undefined;
   }
 
-  get snapshot(): StoredSnapshot | null {
-    if (this.#snapshot === undefined) this.#snapshot = storedSnapshot(this.#storedStateOf(snapshotSublog(this.sublog)));
-    return this.#snapshot;
+  /** The log's snapshot and fence. */
+  get hidden(): HiddenState {
+    this.#hidden ??= hiddenStateOf(this.#storedStateOf(snapshotSublog(this.sublog)));
+    return this.#hidden;
   }
 
-  set snapshot(snapshot: StoredSnapshot) {
-    this.#snapshot = snapshot;
+  set hidden(hidden: HiddenState) {
+    this.#hidden = hidden;
   }
 
   /** Records that the entries from the index `from` on were removed. 0 means that any of them may have been. */
@@ -111,9 +112,10 @@ export class CutWatch {
     for (; this.#seen.next !== null; this.#seen = this.#seen.next) from = Math.min(from, this.#seen.next.from);
     if (from > needed) return from - 1;
     if (from === 0) {
-      const message =
-        'this reader has fallen so far behind the writer that it cannot tell whether entries were replaced';
-      throw new ScriptoriumError('RANGE_GONE', `${message}; unless the writer uses truncateSuffix, just read on anew`);
+      const cause = 'the directory was restored or repaired, or its writer has got far ahead of this reader';
+      const remedy =
+        'discard any state derived from them, unless you can rule out a restore, a repair and truncateSuffix';
+      throw new ScriptoriumError('RANGE_GONE', `the entries read so far may have been replaced: ${cause}; ${remedy}`);
     }
     const message = `the entries from ${from} on were removed during the read; discard any state derived from them`;
     throw new ScriptoriumError('RANGE_GONE', message, { nextIndex: from });

@@ -4,22 +4,11 @@
  * `ChangeOrder` decides when a call has its turn, and whether it fails because an earlier call was refused.
  * Readers see a new entry only when it is durable, but they see a truncation immediately.
  */
-import { types } from 'node:util';
 import { onAbort } from '../base/abort.ts';
 import { isBytes } from '../base/bytes.ts';
 import { systemClock } from '../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
-import {
-  BOOLEAN,
-  BYTES,
-  checkArgument,
-  INDEX,
-  integer,
-  optionsCheck,
-  required,
-  rule,
-  SIGNAL,
-} from '../base/options.ts';
+import { BOOLEAN, BYTES, checkArgument, INDEX, optionsCheck, SIGNAL } from '../base/options.ts';
 import { assert } from '../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
@@ -27,11 +16,28 @@ import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/envelope.ts';
 import { ChangeOrder, type ChangeQueue, closed, type Exemption } from './change-order.ts';
 import type { Journal } from './journal.ts';
+import {
+  abortedAppend,
+  beyondTail,
+  CAPTURE,
+  type CapturedState,
+  captureState,
+  checkNotAborted,
+  FENCE,
+  fenced,
+  gapAfterSnapshot,
+  LAST_DROPPED,
+  type Log,
+  type LogAppendOptions,
+  type LogChangeOptions,
+  neededBySnapshot,
+  storedPiecesOf,
+} from './log.ts';
 import { LogReader } from './log-reader.ts';
 import {
-  copyPieces,
   dropThrough,
   dropUnfinished,
+  hiddenValueOf,
   type StoredSnapshot,
   snapshotSublog,
   switchTo,
@@ -50,7 +56,7 @@ import {
 } from './tick-commit.ts';
 
 /** Options of `truncateSuffix`, and of appends. */
-export interface ValueOptions {
+export interface ValueOptions extends LogChangeOptions {
   /**
    * Also replaces the small value stored beside the log, atomically with this call. See `setValue` for the limits.
    * @defaultValue the value is not changed
@@ -59,20 +65,10 @@ export interface ValueOptions {
 }
 
 /** Options of `append`, `appendBatch` and `appendEncoded`. */
-export interface AppendOptions extends ValueOptions {
-  /**
-   * Appends only if the first new entry would get this index. Otherwise the call rejects with INDEX_TAKEN, and the
-   * error has `nextIndex`. Use it for optimistic concurrency: if several callers read the log and then append at the
-   * same index, only the first succeeds.
-   * @defaultValue any index
-   */
-  readonly at?: number;
-  /** An abort ends the wait with the error ABORTED. The append keeps its place, and may still become durable. */
-  readonly signal?: AbortSignal;
-}
+export interface AppendOptions extends LogAppendOptions, ValueOptions {}
 
 /** Options of `saveSnapshot` and `truncatePrefix`. */
-export interface SkipOptions {
+export interface SkipOptions extends LogChangeOptions {
   /**
    * Allows an index above `lastIndex`, such as that of a snapshot which a Raft leader sends to a follower that lags.
    * All entries are dropped, and the next entry gets the following index. While `saveSnapshot` skips ahead, no append
@@ -82,48 +78,10 @@ export interface SkipOptions {
   readonly skipAhead?: boolean;
 }
 
-/** Your state at one moment, as the function that you pass to `saveSnapshot` returns it. */
-export interface CapturedState {
-  /** The index of the last entry that you have applied to the state. The state must include every entry up to it. */
-  readonly index: number;
-  /**
-   * The state, in pieces of any size. The log reads and copies them all at once, before any writer can change the state.
-   * So they may come from a generator over your live state. An async iterable, such as a stream, needs `immutable`.
-   */
-  readonly pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
-  /**
-   * Set this if the pieces come from something that no writer changes, such as a deep copy of the state or a finished
-   * file. The log then takes them only as fast as the disk does, so the snapshot need not fit in memory.
-   * @defaultValue false
-   */
-  readonly immutable?: boolean;
-}
-
-const PIECES = rule(
-  'an iterable or a stream of Uint8Arrays, such as [bytes]',
-  (value) =>
-    typeof value === 'object' &&
-    value !== null &&
-    !types.isUint8Array(value) &&
-    (Symbol.iterator in value || Symbol.asyncIterator in value),
-);
-const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL, value: BYTES });
-const checkValueOptions = optionsCheck<ValueOptions>({ value: BYTES });
-const checkSkipOptions = optionsCheck<SkipOptions>({ skipAhead: BOOLEAN });
-const LAST_DROPPED = integer(0);
-const CAPTURE = rule(
-  'a function that returns your state and its index together, as in saveSnapshot(() => ({ index, pieces }))',
-  (value) => typeof value === 'function',
-);
-const CAPTURED = rule(
-  '{ index, pieces }, and not a promise, because the state could change before a promise resolves',
-  (value) => typeof value === 'object' && value !== null && !('then' in value),
-);
-const checkCaptured = optionsCheck<CapturedState>({
-  index: required(LAST_DROPPED),
-  pieces: required(PIECES),
-  immutable: BOOLEAN,
-});
+const checkChangeOptions = optionsCheck<LogChangeOptions>({ fence: FENCE });
+const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, fence: FENCE, signal: SIGNAL, value: BYTES });
+const checkValueOptions = optionsCheck<ValueOptions>({ fence: FENCE, value: BYTES });
+const checkSkipOptions = optionsCheck<SkipOptions>({ fence: FENCE, skipAhead: BOOLEAN });
 
 /**
  * A copy of an append's options. An append must make this copy before it validates its entries. Otherwise a getter in
@@ -132,6 +90,7 @@ const checkCaptured = optionsCheck<CapturedState>({
  */
 interface Conditions {
   readonly at: number | undefined;
+  readonly fence: number;
   readonly signal: AbortSignal | undefined;
   readonly attached: AttachedValue | undefined;
 }
@@ -183,10 +142,7 @@ const captureResolve = (resolve: Resolve): void => {
 
 /** Returns a replacement for `resolve`, and rejects with ABORTED if `signal` is aborted before that is called. */
 function orAborted(resolve: Resolve, signal: AbortSignal): Resolve {
-  const ignoreSignal = onAbort(signal, () => {
-    const message = 'the caller stopped waiting; the append may still become durable';
-    resolve(rejected(new ScriptoriumError('ABORTED', message, { cause: signal.reason })));
-  });
+  const ignoreSignal = onAbort(signal, () => resolve(rejected(abortedAppend(signal))));
   return (index) => {
     ignoreSignal();
     resolve(index);
@@ -220,7 +176,7 @@ export interface SharedParts {
  * disk is full. Two kinds of call are judged on their own if no other change of this log precedes them in their tick:
  * an append with `at` behind an INDEX_TAKEN, and a truncation behind a NO_SPACE.
  */
-export class Sublog extends LogReader {
+export class Sublog extends LogReader implements Log {
   readonly #log: LogState;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
@@ -273,7 +229,7 @@ export class Sublog extends LogReader {
    * Appends one entry of at most 1 MiB, and resolves with its index once it is durable. The bytes are copied before the
    * call returns.
    * @example const index = await log.append(Buffer.from('order 1'));
-   * @throws INDEX_TAKEN, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND,
+   * @throws INDEX_TAKEN, FENCED, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND,
    * ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the entry may still become durable.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
@@ -295,7 +251,7 @@ export class Sublog extends LogReader {
    * Appends several entries atomically, and resolves with the index of the first. The entries must fit in 4 MiB,
    * including 56 bytes for the batch's header and 4 bytes for each entry.
    * @example const first = await log.appendBatch([Buffer.from('created'), Buffer.from('paid')], { at: 1 });
-   * @throws BAD_OPTION for an empty array; INDEX_TAKEN, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS,
+   * @throws BAD_OPTION for an empty array; INDEX_TAKEN, FENCED, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS,
    * JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
   appendBatch(entries: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
@@ -323,8 +279,8 @@ export class Sublog extends LogReader {
    * Appends several entries from one buffer atomically, and resolves with the index of the first. The buffer holds each
    * entry as a little-endian u32 length followed by its bytes. This is the fastest way to append small entries.
    * @example const first = await log.appendEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
-   * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's; INDEX_TAKEN, TOO_LARGE,
-   * EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
+   * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's; INDEX_TAKEN, FENCED,
+   * TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
   appendEncoded(records: Uint8Array, options?: AppendOptions): Promise<number> {
     const promise = new Promise<number>(captureResolve);
@@ -368,17 +324,46 @@ export class Sublog extends LogReader {
   }
 
   /**
+   * Makes the caller the only writer of this log. Resolves with the number that its changes must carry as `fence`, once
+   * that is durable. From this call's turn on, every change with another number or with none fails with FENCED. The
+   * directory's lock keeps other processes out anyway, so a fence is for stores that also run on a replicated log.
+   * Release 0.3.0 cannot open a directory in which a log was acquired.
+   * @example await log.append(Buffer.from('mine'), { fence: await log.acquire() });
+   * @throws NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, CLOSED.
+   */
+  acquire(): Promise<number> {
+    return this.#order.changeWriter(() => {
+      const log = this.#log;
+      const hidden = { snapshot: log.hidden.snapshot, fence: log.hidden.fence + 1 };
+      const sublog = snapshotSublog(log.sublog);
+      this.#countTowardsLimit();
+      this.#logLimit.take(sublog);
+      const durable = this.#commit.apply([{ sublog, value: hiddenValueOf(hidden) }]);
+      log.hidden = hidden;
+      return durable.then(() => hidden.fence);
+    });
+  }
+
+  #checkFence(fence: number): void {
+    const { sublog, hidden } = this.#log;
+    if (fence !== hidden.fence) throw fenced(`log ${sublog}`, fence, hidden.fence);
+  }
+
+  /**
    * Replaces the log's value, and resolves when that is durable. The value is a small piece of metadata stored beside
    * the entries, such as a Raft term. It may have at most 1 KiB, and all values of a directory at most 2 MiB together.
    * An empty array removes the value.
    * @example await log.setValue(Buffer.from('term 3'));
-   * @throws TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * @throws FENCED, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
-  setValue(value: Uint8Array): Promise<void> {
+  setValue(value: Uint8Array, options: LogChangeOptions = {}): Promise<void> {
     return this.#order.change(null, () => {
       checkArgument('value', value, BYTES);
+      checkChangeOptions(options);
+      const { fence = 0 } = options;
       const attached = this.#attach({ value }) as AttachedValue;
       return () => {
+        this.#checkFence(fence);
         this.#countTowardsLimit();
         return this.#commit.apply([{ sublog: this.#log.sublog, value: attached.value }], attached.onDurable);
       };
@@ -386,19 +371,23 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Drops the entries up to and including `index`, and resolves when that is durable. This works on a full disk too.
-   * The disk space comes back in the background, in whole segment files.
+   * Drops the entries up to and including `index`, and resolves with 0 when that is durable. This works on a full disk
+   * too. The disk space comes back in the background, in whole segment files.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
    * @throws BEYOND_TAIL if `index` is above `lastIndex`, unless `skipAhead` is set; BAD_OPTION if it would leave a gap
-   * after a snapshot that is not empty; EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, CLOSED.
+   * after a snapshot that is not empty; FENCED, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, CLOSED.
    */
-  truncatePrefix(index: number, options: SkipOptions = {}): Promise<void> {
+  truncatePrefix(index: number, options: SkipOptions = {}): Promise<number> {
     return this.#order.change('shortage', () => {
       checkArgument('index', index, LAST_DROPPED);
       checkSkipOptions(options);
-      const { skipAhead = false } = options;
-      if (index > this.lastIndex && !skipAhead) throw beyondTail(index, this.lastIndex);
-      return () => this.#truncatePrefix(index, skipAhead);
+      const { skipAhead = false, fence = 0 } = options;
+      const { lastIndex } = this;
+      return () => {
+        this.#checkFence(fence);
+        if (index > lastIndex && !skipAhead) throw beyondTail(index, lastIndex);
+        return this.#truncatePrefix(index, skipAhead)?.then(() => 0) ?? 0;
+      };
     });
   }
 
@@ -407,10 +396,7 @@ export class Sublog extends LogReader {
     if (index > log.lastIndex && !skipAhead) throw beyondTail(index, log.lastIndex); // An earlier call has cut the log.
     if (index < this.#durableFirstIndex) return undefined;
     // An empty snapshot holds no state that the dropped entries could be missing from.
-    if (index >= log.firstIndex && log.snapshot !== null && log.snapshot.bytes > 0) {
-      const message = `the snapshot needs the entries from ${log.firstIndex} on; use \`saveSnapshot\` to drop them`;
-      throw new ScriptoriumError('BAD_OPTION', message);
-    }
+    if (index >= log.firstIndex && (log.hidden.snapshot?.bytes ?? 0) > 0) throw neededBySnapshot(log.firstIndex);
     this.#countTowardsLimit();
     return this.#dropThrough(Math.max(index, log.firstIndex - 1));
   }
@@ -421,14 +407,18 @@ export class Sublog extends LogReader {
    * removed too, but the promises of their appends still resolve.
    * @example await log.truncateSuffix(101); // lastIndex is now 100
    * @throws RANGE_GONE if `index` is below `firstIndex`; BEYOND_TAIL if it is above the index of the next append;
-   * TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * FENCED, TOO_LARGE, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
   truncateSuffix(index: number, options: ValueOptions = {}): Promise<void> {
     return this.#order.change('shortage', () => {
       checkArgument('index', index, INDEX);
       checkValueOptions(options);
       const attached = this.#attach(options);
-      return () => this.#truncateSuffix(index, attached);
+      const { fence = 0 } = options;
+      return () => {
+        this.#checkFence(fence);
+        return this.#truncateSuffix(index, attached);
+      };
     });
   }
 
@@ -457,12 +447,12 @@ export class Sublog extends LogReader {
    * The log calls `capture` once the earlier changes have settled and the code that awaited them has run. At any other
    * moment, `lastIndex` may be ahead of your state, because many appends become durable at once and their callers
    * continue one by one. `capture` returns the state together with the index of the last entry applied to it. The log
-   * copies the pieces at once, unless they are `immutable`, and writes them while appends continue.
-   * One atomic step then replaces the previous snapshot and
-   * drops the entries. Reading the snapshot yields the same pieces, but splits those above 1 MiB.
+   * copies the pieces at once, unless they are `immutable`, and writes them while appends continue. One atomic step then
+   * replaces the previous snapshot and drops the entries. Reading the snapshot yields the same pieces, but splits those
+   * above 1 MiB.
    *
    * Calls may overlap. A call waits for the earlier ones, and saves nothing if their snapshot is as new as its own
-   * would be.
+   * would be. Nor does a call save anything if the log has a newer snapshot.
    * @example
    *   const index = await log.append(Buffer.from(JSON.stringify([key, value])));
    *   state.map.set(key, value);
@@ -470,14 +460,14 @@ export class Sublog extends LogReader {
    *   if (index - log.firstIndex >= 50)
    *     await log.saveSnapshot(() => ({ index: state.index, pieces: [Buffer.from(JSON.stringify([...state.map]))] }));
    * @throws Any error of `capture` or its pieces; BEYOND_TAIL if the index is above `lastIndex`; RANGE_GONE if
-   * `truncateSuffix` removes the entry at the index, or if the entry after it was already dropped; NO_SPACE, TOO_LARGE,
-   * TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * `truncateSuffix` removes the entry at the index, or if the entry after it was already dropped; FENCED, NO_SPACE,
+   * TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
   async saveSnapshot(capture: () => CapturedState, options: SkipOptions = {}): Promise<void> {
     checkArgument('capture', capture, CAPTURE);
     checkSkipOptions(options);
     if (this.#queue.isClosed) throw this.#commit.refusal ?? closed();
-    const { skipAhead = false } = options;
+    const { skipAhead = false, fence = 0 } = options;
     const savedBefore = this.#snapshotsSaved;
     const earlierSnapshots = this.#snapshotsEnded;
     const turn = new Promise<SnapshotTurn>((resolve) =>
@@ -487,26 +477,25 @@ export class Sublog extends LogReader {
     const isCovered = (index: number): boolean => this.#snapshotsSaved > savedBefore && index < this.firstIndex;
     const save = async (): Promise<void> => {
       const [called] = await Promise.all([turn, earlierChanges, earlierSnapshots]);
+      this.#checkFence(fence);
       if (!skipAhead && isCovered(called.lastIndex)) return;
       // Appends may have resolved in this very tick. Their callers have all run before the next tick begins.
       await new Promise<void>((resolve) => systemClock.soon(resolve));
       if (this.#commit.refusal !== null) throw this.#commit.refusal;
-      const captured = capture();
-      checkArgument('the result of capture', captured, CAPTURED);
-      checkCaptured(captured);
-      if (!isCovered(captured.index)) await this.#writeSnapshot(captured, called, skipAhead);
+      const captured = captureState(capture);
+      if (isCovered(captured.index) || captured.index < (this.snapshot?.index ?? 0)) return;
+      await this.#writeSnapshot(captured, this.#snapshotCheck(captured.index, called, skipAhead, fence));
     };
     const saved = save();
     this.#snapshotsEnded = saved.catch(() => {});
     await saved;
   }
 
-  async #writeSnapshot(captured: CapturedState, called: SnapshotTurn, skipAhead: boolean): Promise<void> {
+  async #writeSnapshot(captured: CapturedState, check: () => void): Promise<void> {
     const { index } = captured;
-    const pieces = captured.immutable === true ? captured.pieces : copyPieces(captured.pieces);
+    const pieces = storedPiecesOf(captured);
     // The pieces are stored as the entries of a second, hidden log (see log-snapshots.ts).
     const hidden = snapshotSublog(this.#log.sublog);
-    const check = this.#snapshotCheck(index, called, skipAhead);
     check();
     this.#countTowardsLimit();
     this.#logLimit.take(hidden);
@@ -527,19 +516,18 @@ export class Sublog extends LogReader {
 
   /**
    * Returns a function that throws if a snapshot cannot be saved at `index`. `saveSnapshot` calls that function
-   * repeatedly, because the log may be truncated while the snapshot is being written.
+   * repeatedly, because the log may be truncated or acquired while the snapshot is being written.
    */
-  #snapshotCheck(index: number, called: SnapshotTurn, skipAhead: boolean): () => void {
+  #snapshotCheck(index: number, called: SnapshotTurn, skipAhead: boolean, fence: number): () => void {
     const log = this.#log;
     const { lastIndex } = log;
     return () => {
+      this.#checkFence(fence);
       called.cuts.catchUp(index);
       // A skip must not drop an entry that was appended after `saveSnapshot` was called.
       const hasNewEntries = this.#appender.nextIndex > Math.max(called.lastIndex + 1, log.firstIndex);
       if (index > lastIndex && (!skipAhead || hasNewEntries)) throw beyondTail(index, lastIndex);
-      if (index >= log.firstIndex - 1) return;
-      const message = `a snapshot at ${index} would leave a gap: the log begins with ${log.firstIndex}`;
-      throw new ScriptoriumError('RANGE_GONE', message);
+      if (index < log.firstIndex - 1) throw gapAfterSnapshot(index, log.firstIndex);
     };
   }
 
@@ -548,12 +536,13 @@ export class Sublog extends LogReader {
     const log = this.#log;
     assert(index >= log.firstIndex - 1, 'the start of a log never moves backwards');
     const changes = [dropThrough(log.sublog, index)];
-    if (snapshot !== undefined) changes.push(switchTo(snapshotSublog(log.sublog), snapshot));
+    const { fence } = log.hidden;
+    if (snapshot !== undefined) changes.push(switchTo(snapshotSublog(log.sublog), snapshot, fence));
     const durable = this.#commit.apply(changes, () => {
       this.#durableFirstIndex = index + 1;
       this.#reclaimer.dropped();
     });
-    if (snapshot !== undefined) log.snapshot = snapshot;
+    if (snapshot !== undefined) log.hidden = { snapshot, fence };
     log.firstIndex = index + 1;
     if (index > log.lastIndex) {
       log.lastIndex = index;
@@ -581,14 +570,13 @@ export class Sublog extends LogReader {
   #readOptions(options: AppendOptions | undefined): Conditions | undefined {
     if (options === undefined) return undefined;
     checkAppendOptions(options);
-    return { at: options.at, signal: options.signal, attached: this.#attach(options) };
+    return { at: options.at, fence: options.fence ?? 0, signal: options.signal, attached: this.#attach(options) };
   }
 
   /** Stages a validated append, or makes it wait for room. Throws if it is refused. */
   #append(entries: Entries, count: number, bytes: number, conditions: Conditions | undefined, resolve: Resolve): void {
     const exemption = this.#order.enter(conditions?.at === undefined ? null : 'index-taken');
-    if (conditions?.signal?.aborted === true)
-      throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended');
+    checkNotAborted(conditions?.signal);
     if (this.#order.mustWait(bytes, exemption))
       this.#stageLater(copied(entries), count, bytes, conditions, exemption, resolve);
     else {
@@ -615,6 +603,7 @@ export class Sublog extends LogReader {
 
   /** Throws unless an append whose turn has come may be staged. */
   #admit(count: number, conditions: Conditions | undefined, exemption: Exemption): void {
+    this.#checkFence(conditions?.fence ?? 0);
     if (conditions?.attached !== undefined) this.#commit.submit();
     const { nextIndex } = this.#appender;
     const at = conditions?.at ?? nextIndex;
@@ -649,9 +638,6 @@ export async function discardUnfinished(journal: Journal, commit: TickCommit, hi
     if (!isScriptoriumError(error)) throw error;
   }
 }
-
-const beyondTail = (index: number, lastIndex: number): ScriptoriumError =>
-  new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last entry, ${lastIndex}`);
 
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} has ${bytes} bytes; the limit is ${limit}`);

@@ -51,6 +51,7 @@ const QUICK = [
   'base',
   'cli/commands',
   'cli/output',
+  'contract',
   'conventions',
   'core',
   'e2e/lost-leader',

@@ -323,11 +323,10 @@ test('snapshots that fail', async (context) => {
       { code: 'RANGE_GONE' },
     );
   });
-  await context.test('saveSnapshot refuses an index outside the log', async () => {
-    await assert.rejects(
-      log.saveSnapshot(() => ({ index: 0, pieces: [] })),
-      { code: 'RANGE_GONE' },
-    );
+  await context.test('saveSnapshot keeps a newer snapshot, and refuses an index beyond the log', async () => {
+    const { index, byteLength } = log.snapshot!;
+    await log.saveSnapshot(() => ({ index: 0, pieces: [] }));
+    assert.deepEqual([log.snapshot?.index, log.snapshot?.byteLength], [index, byteLength]);
     await assert.rejects(
       log.saveSnapshot(() => ({ index: 4, pieces: [] })),
       { code: 'BEYOND_TAIL' },

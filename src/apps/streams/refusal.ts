@@ -49,6 +49,7 @@ const BY_STATUS: Readonly<Record<number, readonly [status: number, reason: strin
   [STATUS.fenced]: [409, 'a writer has acquired this log, and only that writer may change it'],
   [STATUS.owned]: [409, 'only the state machine writes this event log; call a command of the state machine instead'],
   [STATUS.onlyDeadLetters]: [409, 'this log takes only the dead letters of a consumer group; write to another log'],
+  [STATUS.neededBySnapshot]: [409, 'this log has a snapshot, which needs all later records; it can have no retention'],
   [STATUS.full]: [507, 'the maximum number of named logs is reached; delete some logs'],
   [STREAM_STATUS.closed]: [409, 'the stream is closed'],
   [STREAM_STATUS.differs]: [409, 'the stream exists with another type, expiry, retention, closed state or fork source'],

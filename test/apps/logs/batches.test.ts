@@ -37,7 +37,7 @@ test('batches are never empty, and have the records that read yields for the sam
     assert.deepEqual(batches.flat().map(summaryOf), (await allOf(log.read(options))).map(summaryOf));
   }
   assert.deepEqual(await allOf(world.logs.log('absent').readBatches()), []);
-  await assert.rejects(allOf(log.readBatches({ limit: 0 })), { code: 'BAD_OPTION' });
+  assert.throws(() => log.readBatches({ limit: 0 }), { code: 'BAD_OPTION' });
 });
 
 for (const [method, readAll] of Object.entries({

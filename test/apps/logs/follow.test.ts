@@ -61,7 +61,7 @@ test('a waiting read ends when its log is created or deleted', async () => {
   const local = new LocalLogs();
   const made = waitingRead(local, 'a', 1);
   await turn();
-  await local.logs.log('a').appendBatch([]);
+  await local.logs.log('a').setCursor('reader', 1);
   assert.notEqual((await made).id, 0);
   const deleted = waitingRead(local, 'a', 1);
   await turn();

@@ -29,7 +29,7 @@ const OPEN = {
 async function withJobs(count: number, options: GroupOptions = {}) {
   const local = new LocalLogs();
   const log = local.logs.log('jobs');
-  await log.appendBatch(Array.from({ length: count }, (_, position) => job(position + 1)));
+  if (count > 0) await log.appendBatch(Array.from({ length: count }, (_, position) => job(position + 1)));
   const group = log.group('mail', { ackMillis: 100, ...options });
   await group.create();
   const take = async (max: number) => (await group.receive({ max })) as [Message, Message, Message];

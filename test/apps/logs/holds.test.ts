@@ -47,7 +47,7 @@ for (const [name, pass] of Object.entries(READERS))
     const { world, log, other } = given;
     await pass(given, 3);
     assert.deepEqual([await log.truncatePrefix(8), await firstIndexOf(log)], [5, 4]);
-    assert.equal(await other.truncatePrefix(100), 0);
+    assert.equal(await other.truncatePrefix((await other.status()).lastIndex), 0);
     world.failOver();
     await pass(given, 6);
     await world.pass(5000);
@@ -122,7 +122,7 @@ test('retention drops exactly the excess that the reader has passed, and the flu
     await log.setCursor('mailer', position);
     await log.setRetention(retention);
     for (const [appended, read, millis] of steps) {
-      await log.appendBatch(recordsOf(appended));
+      if (appended > 0) await log.appendBatch(recordsOf(appended));
       lastIndex += appended;
       position = Math.min(lastIndex, position + read);
       await log.setCursor('mailer', position);

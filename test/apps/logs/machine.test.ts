@@ -49,7 +49,7 @@ const step = fc.record({
     'wait',
   ),
   name: fc.constantFrom(...NAMES),
-  sizes: fc.array(fc.oneof(fc.nat(300), fc.nat(70_000)), { maxLength: 5 }),
+  sizes: fc.array(fc.oneof(fc.nat(300), fc.nat(70_000)), { minLength: 1, maxLength: 5 }),
   number: fc.nat(12),
 });
 
@@ -78,7 +78,7 @@ test('logs match a model under random operations, whether or not they restart fr
           await onBoth((log) => log.delete({ fence }));
           all[name] = { firstIndex: 1, records: [], fence: 0 };
         } else if (kind === 'truncatePrefix') {
-          await onBoth((log) => log.truncatePrefix(expected.firstIndex + number, { fence }));
+          await onBoth((log) => log.truncatePrefix(Math.min(expected.firstIndex + number, nextIndex - 1), { fence, dropUnread: true }));
           const dropped = expected.records.splice(0, number + 1);
           expected.firstIndex += dropped.length;
         } else {

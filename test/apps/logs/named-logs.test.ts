@@ -143,7 +143,8 @@ test('a log of eight records', async (context) => {
     assert.equal(await textsOf(log, { limit: 1 }), '3:b');
   });
   await context.test('keeps its next index when all its records are trimmed', async () => {
-    await log.truncatePrefix(100);
+    await assert.rejects(log.truncatePrefix(9), { code: 'BEYOND_TAIL', outcome: 'not-executed' });
+    await log.truncatePrefix(8);
     const { firstIndex, lastIndex, bytes: left } = await log.status();
     assert.deepEqual([firstIndex, lastIndex, left], [9, 8, 0]);
   });
@@ -179,7 +180,7 @@ test('a follower gets existing and new records until it is aborted', async () =>
 test('listing returns the names of logs in order, across several pages', async () => {
   const { logs } = new LocalLogs();
   const names = Array.from({ length: 2500 }, (_, at) => `order-${at}`);
-  await Promise.all([...names, 'order', 'p', 'a'].map((name) => logs.log(name).appendBatch([])));
+  await Promise.all([...names, 'order', 'p', 'a'].map((name) => logs.log(name).append(Buffer.of())));
   for (const name of names.splice(1000, 1200)) await logs.log(name).delete();
   const list = async (options = {}): Promise<string[]> => {
     const found: string[] = [];

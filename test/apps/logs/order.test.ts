@@ -97,16 +97,16 @@ test('a chain of appends with `at` does not continue behind the record of a riva
   const calls = [1, 2, 3].map((at) => log.append(bytes('mine'), { at }));
   assert.deepEqual(
     [await outcomes(calls), await initials(log)],
-    [['INDEX_TAKEN', 'EARLIER_FAILED', 'INDEX_TAKEN'], 'r'],
+    [['INDEX_TAKEN', 'EARLIER_FAILED', 'EARLIER_FAILED'], 'r'],
   );
 });
 
-test('a burst of small appends takes one command, and a chain with `at` takes two', async () => {
+test('a burst of small appends takes one command, and so does a chain with `at`', async () => {
   const { log, sent } = connect();
   const indexes = Array.from({ length: 1000 }, (_, at) => at + 1);
   assert.deepEqual([await outcomes(indexes.map(() => log.append(bytes('a')))), sent.count], [indexes, 1]);
   const next = indexes.map((index) => index + 1000);
-  assert.deepEqual([await outcomes(next.map((at) => log.append(bytes('b'), { at }))), sent.count], [next, 3]);
+  assert.deepEqual([await outcomes(next.map((at) => log.append(bytes('b'), { at }))), sent.count], [next, 2]);
   assert.equal(await initials(log), 'a'.repeat(1000) + 'b'.repeat(1000));
 });
 

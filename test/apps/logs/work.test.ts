@@ -163,7 +163,7 @@ test('work acknowledges a job that outlasts an outage, although it has received 
   const group = connect({ afterWrite: (kind) => writes.emit(`${kind}`) }).group('mail');
   const outlast = (): Promise<unknown> => {
     local.now += ACK_MILLIS;
-    return Promise.all([once(writes, `${GROUP_OPERATION.receive}`), log.appendBatch([])]);
+    return Promise.all([once(writes, `${GROUP_OPERATION.receive}`), log.setCursor('outage', 1)]);
   };
   assert.equal(await workOff(group, outlast), '1×1');
 });

@@ -189,7 +189,7 @@ async function checkStep({ logs, http, send }: User, history: readonly Step[], s
     const moving = logs.log('cursors').setCursor(log, record.index, { basedOn: record });
     expect('the cursor', isKept, await passes(moving, 'LOG_DELETED'));
   }
-  expect('the fence', isLast, await passes(logs.log('lock').appendBatch([], { fence: step.fence }), 'FENCED'));
+  expect('the fence', isLast, await passes(logs.log('lock').truncatePrefix(0, { fence: step.fence }), 'FENCED'));
   const { value } = await send({ kind: GROUP_OPERATION.extend, log: 'early', millis: DAY_MILLIS, ...step.receipt });
   expect('the receipt', isKept, value === 1);
   const sequence = step.before.length + 1;

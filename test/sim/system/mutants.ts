@@ -5,6 +5,7 @@ import { BURST_MUTANTS } from './burst-scenario.ts';
 import { CATCH_UP_MUTANTS } from './catch-up-scenarios.ts';
 import { CHUNK_MUTANTS } from './chunk-scenarios.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
+import { CONTRACT_MUTANTS } from './contract-scenario.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { FLEET_MUTANTS } from './fleet-mutants.ts';
 import { FROZEN_MUTANTS } from './frozen-scenario.ts';
@@ -49,6 +50,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...TYPED_DEPLOY_MUTANTS,
   ...START_MUTANTS,
   ...HOLD_MUTANTS,
+  ...CONTRACT_MUTANTS,
   ...FROZEN_MUTANTS,
   ...SMALL_STATE_MUTANTS,
   ...ROLLOUT_MUTANTS,

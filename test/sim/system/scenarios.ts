@@ -13,6 +13,7 @@ import { chunkedSnapshots, chunksOnSmallDisks, copiedChunks } from './chunk-scen
 import { agedSnapshot, clocks, foundersClock, loneClock, restorersClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { changingArchiveWorkers, coldBehindSnapshots, coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
+import { logContract } from './contract-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { fleetAct, fleetLife } from './fleet-scenarios.ts';
@@ -576,6 +577,7 @@ export const SCENARIOS = {
   costlyCommands,
   slowCopiers,
   heldLogs,
+  logContract,
   placedShard,
   frozenSnapshots,
   busySmallState,

@@ -45,11 +45,13 @@ export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal
 /**
  * Yields the records of all pages one by one, until `signal` is aborted or the service stops.
  * @param pages Yields the pages. It gets a separate signal, which is also aborted when this generator ends.
+ * @param toItem Turns a record into what is yielded. Its error ends the iteration.
  */
-export async function* recordsUntil<Item>(
+export async function* recordsUntil<Record, Item>(
   service: LogService,
   signal: AbortSignal | undefined,
-  pages: (signal: AbortSignal) => AsyncIterable<readonly Item[]>,
+  pages: (signal: AbortSignal) => AsyncIterable<readonly Record[]>,
+  toItem: (record: Record) => Item,
 ): AsyncGenerator<Item, void> {
   if (signal?.aborted === true) return;
   const own = beginLoop(service, signal);
@@ -57,7 +59,7 @@ export async function* recordsUntil<Item>(
     for await (const records of pages(own.signal))
       for (const record of records) {
         if (own.signal.aborted) return;
-        yield record;
+        yield toItem(record);
       }
   } catch (error) {
     if (!own.signal.aborted) throw error;

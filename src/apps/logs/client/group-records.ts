@@ -2,6 +2,7 @@
  * Reads the bytes of records for consumer-group.ts, because a group's state has only the records' indexes. The bytes
  * are normally in the group's log. For a dead letter ("letter" for short), they are in the group's dead-letter log.
  */
+import { asBuffer } from '../../../base/bytes.ts';
 import { unpinned } from '../../../base/unpinned.ts';
 import { type DeadLetter, parseDeadLetter } from '../format/dead-letter.ts';
 import { logIdAt } from '../format/epochs.ts';
@@ -37,7 +38,12 @@ export async function readLocated(
   const lineage = await pageAt(ask, log, 0, 1);
   for (const record of await readIndexes(ask, letters.log, letters.logId, inLetters)) {
     const { index, bytes } = parseDeadLetter(record.bytes);
-    records.push({ logId: logIdAt(lineage, index), index, timestampMillis: record.timestampMillis, bytes });
+    records.push({
+      logId: logIdAt(lineage, index),
+      index,
+      timestampMillis: record.timestampMillis,
+      bytes: asBuffer(bytes),
+    });
   }
   return records;
 }

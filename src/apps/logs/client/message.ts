@@ -35,7 +35,7 @@ export class Message<Value = Uint8Array> implements LogRecord {
   /** The record's index in its log, which is the same at each delivery. */
   readonly index: number;
   readonly timestampMillis: number;
-  readonly bytes: Uint8Array;
+  readonly bytes: Buffer;
   /**
    * Number of deliveries so far, including this one. A delivery counts even if its consumer died on receiving it. A
    * delivery that a stop has cut short does not count, so the next delivery has the same number.

@@ -1,11 +1,12 @@
 /**
- * `NamedLog`, the public API of one named log: appending, reading, following, cursors and retention. This file checks
- * arguments and builds operations and queries. ordered-changes.ts keeps the operations in order, sender.ts sends them,
- * and page-fetcher.ts fetches the records.
+ * `NamedLog`, the public API of one named log: the interface `Log`, and cursors, retention and groups. This file checks
+ * arguments and builds operations and queries. ordered-changes.ts keeps the operations in order, and sender.ts sends
+ * them. pages.ts fetches the records, and snapshots.ts has snapshots and imports.
  */
 
 import { isBytes } from '../../../base/bytes.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { flattened } from '../../../base/flattened.ts';
 import {
   BOOLEAN,
   checkArgument,
@@ -22,11 +23,25 @@ import {
   TIME,
 } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
+import {
+  CAPTURE,
+  type CapturedState,
+  checkNotAborted,
+  FENCE,
+  LAST_DROPPED,
+  type Log,
+  type LogAppendOptions,
+  type LogChangeOptions,
+  type LogFollowOptions,
+  type LogReadOptions,
+  type ReadableLog,
+  type SavedSnapshot,
+} from '../../../storage/log.ts';
 import type { RecordId, RecordPlace } from '../format/epochs.ts';
 import { GROUP_NAMES_QUERY } from '../format/groups.ts';
 import { NAMES } from '../format/names.ts';
 import { type Cursor, type CursorMove, type Fenced, NAME, OPERATION, type Operation } from '../format/operations.ts';
-import { LOG_STATUS, type LogRecord, type LogStatus, type Page, STATUS_QUERY } from '../format/queries.ts';
+import { LOG_STATUS, type LogRecord, type LogStatus, STATUS_QUERY } from '../format/queries.ts';
 import { type LogReader, READERS, READERS_QUERY } from '../format/readers.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
@@ -36,20 +51,17 @@ import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
 import type { Message } from './message.ts';
 import type { OrderedChanges } from './ordered-changes.ts';
-import { batchesOf, type FetchPage, type PageFetcher, recordCountOf } from './page-fetcher.ts';
-import { MAX_LIMIT, Position, recordIdOf } from './position.ts';
+import type { PageFetcher } from './page-fetcher.ts';
+import { pagesInReverse, pagesUpToEnd } from './pages.ts';
+import { Position, recordIdOf } from './position.ts';
 import type { RecordTraces, TracedRecord } from './record-traces.ts';
 import type { Sender } from './sender.ts';
+import type { Snapshots } from './snapshots.ts';
 import { whyApart } from './spread.ts';
 import type { WorkOptions } from './work.ts';
 
 /** Options of every call that changes a log. */
-export interface FenceOptions {
-  /**
-   * The number that `acquire` gave this writer.
-   * @defaultValue none; a change without a fence is refused once any writer has acquired the log
-   */
-  readonly fence?: number;
+export interface FenceOptions extends LogChangeOptions {
   /**
    * The last record that the caller has seen, in this log or in another. To name another log, pass
    * `{ log, logId, index }`. The change is rejected with LOG_DELETED if a restore has lost the record or the record's
@@ -69,13 +81,7 @@ export interface TrimOptions extends FenceOptions {
 }
 
 /** Options of `append` and `appendBatch`. */
-export interface AppendOptions extends FenceOptions {
-  /**
-   * Appends only if the record, or the first record of a batch, would get this index. Otherwise the call rejects with
-   * INDEX_TAKEN, and the error's `nextIndex` is the log's next index.
-   * @defaultValue any index
-   */
-  readonly at?: number;
+export interface AppendOptions extends LogAppendOptions, FenceOptions {
   /**
    * A cursor to set atomically with the append. The call rejects with CURSOR_MOVED if:
    * - `cursor.from` is given, and differs from the stored position;
@@ -87,13 +93,8 @@ export interface AppendOptions extends FenceOptions {
   readonly cursor?: CursorMove;
 }
 
-/** Options of `read` and `readBatches`. */
-export interface ReadOptions {
-  /**
-   * Index of the first record that is wanted.
-   * @defaultValue `firstIndex`
-   */
-  readonly from?: number;
+/** Options of `read` and `readBatches`. `reverse` cannot be combined with `after` or `since`. */
+export interface ReadOptions extends LogReadOptions {
   /**
    * An alternative to `from`: the last record that was handled, or its `logId` and `index`. The read is refused with
    * LOG_DELETED if a restore has lost that record or its log was deleted. `from` cannot detect either case, so prefer
@@ -105,17 +106,15 @@ export interface ReadOptions {
    * @defaultValue any time
    */
   readonly since?: number | Date;
-  /**
-   * Maximum number of records.
-   * @defaultValue all
-   */
-  readonly limit?: number;
 }
 
 /** Options of `follow`. */
-export interface FollowOptions extends Pick<ReadOptions, 'from' | 'after' | 'since'> {
-  /** Ends the iteration, without an error. */
-  readonly signal?: AbortSignal;
+export interface FollowOptions extends LogFollowOptions, Pick<ReadOptions, 'after' | 'since'> {}
+
+/** Options of `importFrom`. */
+export interface ImportOptions extends LogChangeOptions {
+  /** Called for each entry that was read, with its index and the last index of the source. */
+  readonly onProgress?: (index: number, lastIndex: number) => void;
 }
 
 /** The objects through which all logs of one `NamedLogs` reach the cluster, or one of its shards. */
@@ -127,6 +126,7 @@ export interface Access {
   readonly changes: OrderedChanges;
   readonly follows: LongPolls;
   readonly pages: PageFetcher;
+  readonly snapshots: Snapshots;
   readonly traces: RecordTraces;
   /** The running handlers of all `work` loops. */
   readonly crowd: Crowd;
@@ -140,19 +140,24 @@ const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
 const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
 const checkRetention = optionsCheck<Retention>({ maxAgeMillis: integer(1), maxBytes: integer(1) });
 const RECORD = rule('a record, or its logId and index', (value) => typeof value === 'object');
-const FENCE_RULES = { fence: integer(0), basedOn: RECORD };
+const READABLE_LOG = rule('a log, such as a DurableLog', (value) => 'loadSnapshot' in Object(value));
+const checkChangeOptions = optionsCheck<LogChangeOptions>({ fence: FENCE });
+const checkImportOptions = optionsCheck<ImportOptions>({ fence: FENCE, onProgress: FUNCTION });
+const FENCE_RULES = { fence: FENCE, basedOn: RECORD };
 const checkFenceOptions = optionsCheck<FenceOptions>(FENCE_RULES);
 const checkTrimOptions = optionsCheck<TrimOptions>({ ...FENCE_RULES, dropUnread: BOOLEAN });
 const checkAppendOptions = optionsCheck<AppendOptions>({
   at: INDEX,
   ...FENCE_RULES,
   cursor: nested(checkCursorMove),
+  signal: SIGNAL,
 });
 const checkReadOptions = optionsCheck<ReadOptions>({
   from: INDEX,
   after: RECORD,
   since: TIME,
-  limit: integer(1, MAX_LIMIT),
+  limit: integer(1),
+  reverse: BOOLEAN,
 });
 const checkFollowOptions = optionsCheck<FollowOptions>({
   from: INDEX,
@@ -162,14 +167,14 @@ const checkFollowOptions = optionsCheck<FollowOptions>({
 });
 
 /**
- * One log of `NamedLogs`. Indexes start at 1 and have no gaps.
+ * One log of `NamedLogs`. It is a {@link Log}, whose entries are called records here. Indexes start at 1 and have no gaps.
  *
  * The changes that one `NamedLogs` object makes to a log take effect in the order of the calls, whether or not they are
  * awaited. If a change fails, then so do the later changes with the same fence that are called before it has rejected.
  * They reject with EARLIER_FAILED, or with the same error if that is about the log or the cluster. The guide to named
  * logs lists the exceptions, such as appends that race for an index.
  */
-export class NamedLog<Value = Uint8Array> {
+export class NamedLog<Value = Uint8Array> implements Log {
   /** Up to 200 ASCII characters, without spaces. */
   readonly name: string;
   readonly #access: Access;
@@ -182,12 +187,24 @@ export class NamedLog<Value = Uint8Array> {
     this.#decode = decode;
   }
 
+  static {
+    // A `DurableLog` has these properties. Code that was written for it must not go on with `undefined`.
+    const asked = { firstIndex: 'status', lastIndex: 'status', snapshot: 'loadSnapshot' };
+    for (const [property, method] of Object.entries(asked))
+      Object.defineProperty(NamedLog.prototype, property, {
+        get: () => {
+          throw badOption(`a replicated log has no ${property}, because others may change it; await ${method}()`);
+        },
+      });
+  }
+
   /**
    * Appends one record of 16 MiB at most, and resolves with its index once a quorum of scribes has fsynced it. The
    * bytes are copied before the call returns.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
-   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, EARLIER_FAILED, CLOSED.
+   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, EARLIER_FAILED, ABORTED,
+   * CLOSED.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
     if (Array.isArray(bytes)) return this.#refuse(badOption('append takes one record; use appendBatch'));
@@ -196,10 +213,11 @@ export class NamedLog<Value = Uint8Array> {
 
   /**
    * Appends several records atomically, and resolves with the index of the first one. Their total size must not exceed
-   * 17 MiB, counting 12 extra bytes per record. An empty batch only checks `at` and `fence`, and sets `cursor`.
+   * 17 MiB, counting 12 extra bytes per record. The batch may be empty only if it sets a `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
-   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, EARLIER_FAILED, CLOSED.
+   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, EARLIER_FAILED, ABORTED,
+   * CLOSED.
    */
   appendBatch(records: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
     try {
@@ -216,17 +234,39 @@ export class NamedLog<Value = Uint8Array> {
     // This method is not `async`, because a second promise for each append measurably lowers throughput.
     try {
       checkAppendOptions(options);
-      const { at = 0, fence = 0, cursor = null, basedOn } = options;
+      const { at = 0, fence = 0, cursor = null, basedOn, signal } = options;
+      if (records.length === 0 && cursor === null)
+        throw badOption('a batch must have at least one record, or a cursor');
       if (!records.every(isBytes))
         throw badOption('a record must be a Uint8Array, such as Buffer.from(text), and must not be detached');
+      checkNotAborted(signal);
       const append = { kind: OPERATION.append, log: this.name, at, fence, cursor, records };
       return this.#access.changes.ask(
         this.name,
         basedOn === undefined ? append : { basedOn: this.#baseOf(basedOn), ...append },
+        signal,
       );
     } catch (error) {
       return this.#refuse(error);
     }
+  }
+
+  /**
+   * True if a producer should await `drained` before it appends more: either 16 MiB of this client's appends to the log
+   * are not acknowledged yet, or a change has failed and has not rejected yet.
+   */
+  get needsDrain(): boolean {
+    return this.#access.changes.needsDrain(this.name);
+  }
+
+  /**
+   * Resolves when there is room for more appends. An append that finds no room waits in memory, and only the caller can
+   * limit how many do.
+   * @example if (orders.needsDrain) await orders.drained();
+   * @throws EARLIER_FAILED if an earlier change fails meanwhile, or its error if that is about the log or the cluster.
+   */
+  drained(): Promise<void> {
+    return this.#access.changes.drained(this.name);
   }
 
   #baseOf(record: RecordPlace | RecordId): RecordId {
@@ -296,18 +336,63 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
+   * Drops the records up to and including `index`, which frees their space.
    * Records that one of the `readers` has yet to read are dropped only when it has passed them. Resolves with the
    * number of records that wait so, which is 0 if the trim is complete.
    * @example await orders.truncatePrefix(100);
-   * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
-   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if that would leave a gap after a snapshot that is
+   * not empty; FENCED, LOG_DELETED, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async truncatePrefix(index: number, options: TrimOptions = {}): Promise<number> {
     return await this.#change(() => {
-      checkArgument('index', index, POSITION);
+      checkArgument('index', index, LAST_DROPPED);
       return { kind: OPERATION.truncatePrefix, upTo: index, ...this.#trimming(options) };
     });
+  }
+
+  /**
+   * Saves a snapshot of your state, and resolves when it is durable on a quorum. One atomic step then replaces the
+   * previous snapshot and trims the records that the new one covers, as far as the `readers` allow. Appends go on
+   * meanwhile. A log cannot have both a retention and a snapshot that is not empty.
+   *
+   * The log calls `capture` once the earlier changes have settled and the code that awaited them has run. Calls may
+   * overlap, also on several hosts. A call saves nothing if the log has a newer snapshot by then.
+   * @example await orders.saveSnapshot(() => ({ index: state.index, pieces: [Buffer.from(JSON.stringify([...state.map]))] }));
+   * @throws Any error of `capture` or its pieces; BEYOND_TAIL if the index is above `lastIndex`; RANGE_GONE if the record
+   * after it was dropped; SUPERSEDED if four later snapshots of other clients have begun meanwhile; FENCED, BAD_OPTION,
+   * FULL, MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
+   */
+  async saveSnapshot(capture: () => CapturedState, options: LogChangeOptions = {}): Promise<void> {
+    checkArgument('capture', capture, CAPTURE);
+    checkChangeOptions(options);
+    await this.#access.snapshots.save({ log: this.name, writerFence: options.fence ?? 0 }, capture);
+  }
+
+  /**
+   * Resolves with the newest complete snapshot, or with null. Its pieces are fetched while you iterate over it.
+   * @example for await (const piece of (await orders.loadSnapshot()) ?? []) console.log(piece);
+   * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  loadSnapshot(): Promise<SavedSnapshot | null> {
+    return this.#access.snapshots.load(this.name);
+  }
+
+  /**
+   * Copies the entries and the snapshot of `source` into this log, which must never have had a record. The entries keep
+   * their indexes. All of them appear in one atomic step, so a failed import can simply be repeated. `source` is only
+   * read. The value and the other sublogs of a `DurableLog` are not copied.
+   * @example await logs.log('imported').importFrom(await DurableLog.openReadOnly({ directory: './orders' }));
+   * @throws INDEX_TAKEN if this log is in use; SUPERSEDED if `source` has changed meanwhile; any error of reading
+   * `source`; FENCED, BAD_OPTION, FULL, MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  async importFrom(source: ReadableLog, options: ImportOptions = {}): Promise<void> {
+    checkArgument('source', source, READABLE_LOG);
+    checkImportOptions(options);
+    const { fence = 0, onProgress = () => {} } = options;
+    await this.#access.snapshots.import({ log: this.name, writerFence: fence }, source, onProgress);
   }
 
   /**
@@ -315,8 +400,8 @@ export class NamedLog<Value = Uint8Array> {
    * keeps all records. `status` shows the current retention. A record stays while one of the `readers` has yet to read
    * it.
    * @example await orders.setRetention({ maxAgeMillis: 7 * 86_400_000, maxBytes: 2 ** 30 });
-   * @throws FENCED, LOG_DELETED, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
-   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws BAD_OPTION if the log has a snapshot that is not empty; FENCED, LOG_DELETED, FULL, NO_QUORUM, HALTED,
+   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async setRetention(retention: Retention, options: TrimOptions = {}): Promise<void> {
     await this.#change(() => {
@@ -326,7 +411,7 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Removes the log with its fence, cursors and groups. If something is appended later, its indexes begin at 1 again.
+   * Removes the log with its fence, snapshot, cursors and groups. The indexes of later appends begin at 1 again.
    * @example await orders.delete();
    * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -407,7 +492,24 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Yields records in order, up to the end that the log had when the read began. The read is linearizable. It
+   * Resolves with the bytes of one record, or with null if the log has no record at `index`. The read is linearizable.
+   * @example const first = await orders.get(1);
+   * @throws BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   */
+  async get(index: number): Promise<Buffer | null> {
+    checkArgument('index', index, POSITION);
+    if (index === 0) return null;
+    try {
+      for await (const [record] of this.#pages({ from: index, limit: 1 }))
+        if (record !== undefined) return record.bytes;
+    } catch (error) {
+      if (!isScriptoriumError(error) || (error.code !== 'RANGE_GONE' && error.code !== 'BEYOND_TAIL')) throw error;
+    }
+    return null;
+  }
+
+  /**
+   * Yields the records that the log had when the read began, in order or in reverse. The read is linearizable. It
    * fetches 1 to 2 MiB at a time, and up to 7 MiB ahead while the reader is quick. Records that are dropped during the
    * read may still be yielded: those that are fetched within the next second, or have been fetched already.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
@@ -415,8 +517,15 @@ export class NamedLog<Value = Uint8Array> {
    * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async *read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
-    for await (const records of this.#pages(options)) for (const record of records) yield decoded(record, this.#decode);
+  read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void, undefined> {
+    const decode = this.#decode;
+    function* oneByOne(records: readonly LogRecord[]): Generator<RecordOf<Value>, void, undefined> {
+      for (const record of records) yield decoded(record, decode);
+    }
+    async function* groupsOf(pages: AsyncIterable<readonly LogRecord[]>) {
+      for await (const records of pages) yield oneByOne(records);
+    }
+    return flattened(groupsOf(this.#pages(options)));
   }
 
   /**
@@ -431,14 +540,22 @@ export class NamedLog<Value = Uint8Array> {
    * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async *readBatches(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>[], void> {
-    for await (const records of this.#pages(options)) yield* batchOf(records, this.#decode);
+  readBatches(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>[], void, undefined> {
+    const decode = this.#decode;
+    async function* batchesOf(pages: AsyncIterable<readonly LogRecord[]>) {
+      for await (const records of pages) yield* batchOf(records, decode);
+    }
+    return batchesOf(this.#pages(options));
   }
 
   #pages(options: ReadOptions): AsyncGenerator<readonly LogRecord[], void> {
     checkReadOptions(options);
+    const { from = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY } = options;
     const fetchPage = this.#access.pages.forReader(this.#access.read);
-    return pagesUpToEnd(fetchPage, positionIn(this.name, options), options.limit ?? MAX_LIMIT);
+    if (options.reverse !== true) return pagesUpToEnd(fetchPage, positionIn(this.name, options), limit);
+    if ((options.after ?? options.since) !== undefined)
+      throw badOption('the option `reverse` cannot be combined with `after` or `since`');
+    return pagesInReverse(fetchPage, this.name, () => this.status(), from, limit);
   }
 
   /**
@@ -449,13 +566,12 @@ export class NamedLog<Value = Uint8Array> {
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or a restore has lost the
    * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
-  async *follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
+  follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void, undefined> {
     checkFollowOptions(options);
+    const { service, follows, pages } = this.#access;
     const position = positionIn(this.name, options);
-    const records = recordsUntil(this.#access.service, options.signal, (signal) =>
-      pagesOfLog(this.#access.follows, this.#access.pages, position, signal),
-    );
-    for await (const record of records) yield withValue(record, this.#decode);
+    const pagesUntil = (signal: AbortSignal) => pagesOfLog(follows, pages, position, signal);
+    return recordsUntil(service, options.signal, pagesUntil, (record) => withValue(record, this.#decode));
   }
 }
 
@@ -468,29 +584,3 @@ function positionIn(log: string, { from = 0, after, since = 0 }: ReadOptions): P
 }
 
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
-
-/**
- * Yields up to `limit` records of one log, unpinned and in batches. Stops at the end that the log had when the first
- * page was fetched. From the second page on, the next page is prefetched while the reader uses the current page. So a
- * slow reader holds two pages. `fetchPage` fetches a few more for a quick reader.
- */
-async function* pagesUpToEnd(
-  fetchPage: FetchPage,
-  position: Position,
-  limit: number,
-): AsyncGenerator<readonly LogRecord[], void> {
-  let left = limit;
-  let end = Number.POSITIVE_INFINITY;
-  const hasMore = (): boolean => left > 0 && position.from < end;
-  const ask = (): Promise<Page> => fetchPage(position.query(0, left));
-  let ahead: Promise<Page | null> | null = null;
-  for (let pages = 1; hasMore(); pages++) {
-    const page = (await ahead) ?? (await ask());
-    position.pass(page);
-    left -= recordCountOf(page);
-    end = Math.min(end, page.nextIndex);
-    // Ignore a failed prefetch. The page is fetched again when it is needed, and the fault may be gone by then.
-    ahead = pages > 1 && hasMore() ? ask().catch(() => null) : null;
-    for (const batch of batchesOf(page)) yield batch;
-  }
-}

@@ -6,6 +6,7 @@
  * - page-fetcher.ts fetches pages (the answers to reads), from a worker or directly from the scribes.
  * - long-polls.ts lets followers wait for new records; follow.ts and prefix-follower.ts build on it.
  * - position.ts tracks a reader's place in a log, and detects gaps.
+ * - snapshots.ts saves and loads snapshots, and imports logs.
  * - spread.ts finds a log's shard, if the logs are spread over a named machine. Each shard has its own helpers.
  *
  * For consumer groups, start reading at consumer-group.ts. ../module.ts describes the design as a whole.
@@ -16,6 +17,7 @@ import { checkArgument, FUNCTION, matching, optionsCheck } from '../../../base/o
 import { forEachShard, SERVICE_OR_SHARDS } from '../../../node/client/by-shard.ts';
 import { CALL_RULES, type LogService } from '../../../node/client/log-service.ts';
 import type { Sharded } from '../../../node/client/sharded.ts';
+import { HIDDEN_PREFIX, isHidden } from '../format/hidden-logs.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
 import { LIST_QUERY } from '../format/queries.ts';
@@ -34,6 +36,7 @@ import {
 } from './prefix-follower.ts';
 import { RecordTraces } from './record-traces.ts';
 import { type LogsOptions, Sender } from './sender.ts';
+import { Snapshots } from './snapshots.ts';
 import { asTheyCome, inOrder, keyOfLog } from './spread.ts';
 
 /** Options of `NamedLogs.list`. */
@@ -76,15 +79,18 @@ export class NamedLogs {
     this.#shards = forEachShard(service, (shard, count): Access => {
       const sender = new Sender(shard, callOptions);
       const read: Access['read'] = (query, own) => shard.read(query, Object.assign({}, callOptions, own));
+      const changes = new OrderedChanges(sender);
+      const pages = new PageFetcher(shard, callOptions);
       return {
         service: shard,
         isSpread: count > 1,
         sender,
-        changes: new OrderedChanges(sender),
+        changes,
         follows: pollsOfLogs(shard, options.deadlineMillis),
         crowd,
         traces: new RecordTraces(read),
-        pages: new PageFetcher(shard, callOptions),
+        pages,
+        snapshots: new Snapshots({ sender, changes, pages, read }),
         read,
       };
     });
@@ -100,6 +106,7 @@ export class NamedLogs {
   log<Value = Uint8Array>(name: string, decode = asBytes as Decoder<Value>): NamedLog<Value> {
     checkArgument('decode', decode, FUNCTION);
     checkArgument('name', name, LOG_NAME);
+    if (isHidden(name)) throw new ScriptoriumError('BAD_OPTION', `names that begin with ${HIDDEN_PREFIX} are reserved`);
     return new NamedLog(name, this.#shards.shard(keyOfLog(name)), decode);
   }
 
@@ -129,10 +136,11 @@ export class NamedLogs {
       return new PrefixFollower(access.follows, { ...options, after: own });
     });
     // The shards of a machine stop together, so it is enough to watch the first shard for a stop.
-    yield* recordsUntil(this.#shards.shards[0]!.service, options.signal, (signal) => {
+    const pagesUntil = (signal: AbortSignal) => {
       const pages = followers.map((follower) => follower.pages(signal));
       return pages.length === 1 ? pages[0]! : asTheyCome(pages);
-    });
+    };
+    yield* recordsUntil(this.#shards.shards[0]!.service, options.signal, pagesUntil, (record) => record);
   }
 
   /**

@@ -1,6 +1,9 @@
 /**
  * Keeps one client's changes to a named log in the order of their calls, and keeps holes out of that order.
  *
+ * Changes are held until their tick ends. Appends that are held one behind the other are gathered into one change, which
+ * is one atomic append for the cluster, and is often large enough to go out of line. Each caller still gets its own index.
+ *
  * The cluster treats every command on its own. If two commands are in flight, the first may be refused or sent again
  * after a failover, while the second is applied. So the changes of one log travel in flights. A flight is as many
  * changes as fit in one command. A flight may follow an unanswered flight only if both carry a `SequenceMark`. The state
@@ -19,11 +22,13 @@
  * has taken the first index, the second could happen to be right. So the links of a chain depend on each other.
  */
 
-import { BufferPool } from '../../../base/buffer-pool.ts';
+import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { Ticks } from '../../../base/ticks.ts';
+import { abortedAppend } from '../../../storage/log.ts';
+import { isJson } from '../format/json.ts';
 import {
   type Answer,
   type Append,
@@ -32,8 +37,9 @@ import {
   type SequenceMark,
   STATUS,
 } from '../format/operations.ts';
-import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
+import { MAX_RECORD_BYTES, MIN_OUT_OF_LINE_BYTES, outOfLineBytesOf } from '../format/out-of-line.ts';
 import { TIER_OPERATION } from '../format/tiers.ts';
+import { GatheredRecords, MAX_GATHERED_BYTES } from './gathered-records.ts';
 import { type CommandInProgress, refusalOf, type Sender, type Waiting } from './sender.ts';
 
 /** The conditions that an operation can have, as bits. */
@@ -59,9 +65,6 @@ const FULL: readonly ErrorCode[] = [
 const SHARED: readonly ErrorCode[] = [...FULL, 'FENCED', 'LOG_CLOSED', 'NO_QUORUM', 'HALTED', 'CLOSED'];
 const FREEING: readonly number[] = [OPERATION.truncatePrefix, OPERATION.delete, TIER_OPERATION.setRetention];
 
-/** The links of a chain are joined into one append of at most this many bytes, counting 16 for each record's header. */
-const MAX_JOINED_BYTES = 512 * 1024;
-
 /**
  * A lane begins no further flight while it has this many flights, or this many bytes of records in them. The deadline
  * of a change runs from when it is sent, so a long burst must wait here and not in the network.
@@ -69,13 +72,12 @@ const MAX_JOINED_BYTES = 512 * 1024;
 const MAX_FLIGHTS = 32;
 const MAX_BYTES_IN_FLIGHT = 8 * 1024 * 1024;
 
-/**
- * A change in flight may have to be sent again, so it keeps a copy of its records. A new buffer for each such copy made
- * V8 collect garbage so often that large appends lost a fifth of their rate.
- */
-const copiesInFlight = new BufferPool(MAX_BYTES_IN_FLIGHT);
+/** A producer should wait once a lane has this many bytes that are not settled. Each call counts as CALL_BYTES more. */
+const MAX_PENDING_BYTES = 2 * MAX_BYTES_IN_FLIGHT;
+const CALL_BYTES = 256;
 
 type InlineAppend = Append & { readonly records: readonly Uint8Array[] };
+const NO_RECORDS: readonly Uint8Array[] = [];
 const isAppend = (operation: Operation | null): operation is InlineAppend => operation?.kind === OPERATION.append;
 
 function conditionsOf(operation: Operation): number {
@@ -83,29 +85,20 @@ function conditionsOf(operation: Operation): number {
   return isAppend(operation) ? basedOn | (operation.at ? AT : 0) | (operation.cursor ? CURSOR : 0) : basedOn;
 }
 
-/** Records that lie one after another in `memory`. `ends` has the offset at which each record ends. */
-interface CopiedRecords {
-  readonly memory: Buffer;
-  readonly ends: readonly number[];
+/** The promise of one call. */
+interface Caller {
+  readonly fulfil: (value: number) => void;
+  readonly fail: (error: unknown) => void;
+  /** How many records of its change come before the call's own. */
+  readonly offset: number;
 }
 
-function copiedInto(memory: Buffer, records: readonly Uint8Array[]): CopiedRecords {
-  let end = 0;
-  const ends = records.map((record) => {
-    memory.set(record, end);
-    end += record.length;
-    return end;
-  });
-  return { memory, ends };
-}
-
-const viewsOf = ({ memory, ends }: CopiedRecords): Uint8Array[] =>
-  ends.map((end, position) => memory.subarray(position === 0 ? 0 : ends[position - 1], end));
-
-/** One call that changes a log. */
+/** One call that changes a log, or several appends that were gathered. */
 class Change implements Waiting {
-  /** Null if the arguments of the call were refused. `error` then says why. */
-  operation: Operation | null;
+  /** Null if the arguments of the call were refused. `error` then says why. An append has its records in `records`. */
+  readonly operation: Operation | null;
+  readonly records: GatheredRecords | null;
+  readonly callers: Caller[] = [];
   error: unknown;
   /** The state machine's answer. It stays null if the command fails, and `error` then says why. */
   answer: Answer | null = null;
@@ -116,23 +109,32 @@ class Change implements Waiting {
   isFirstInTick = true;
   /** The append before this one in a chain, until this one has succeeded. */
   linkedTo: Change | null = null;
-  /** The later links of the chain, if they were sent as a part of this append. */
-  joined: Change[] | null = null;
-  readonly fulfil: (value: number) => void;
-  readonly fail: (error: unknown) => void;
   readonly #lane: Lane;
-  #isCopied = false;
-  /**
-   * The copy of the records in a buffer from `copiesInFlight`, if there is one. It replaces the records of `operation`
-   * only in `takeBack`, because a view of a small record costs more than its copy, and few changes are sent again.
-   */
-  #pooled: CopiedRecords | null = null;
 
-  constructor(lane: Lane, operation: Operation | null, fulfil: Change['fulfil'], fail: Change['fail']) {
+  /** Copies what the caller may change after the call has returned. The records of an append must be added. */
+  constructor(lane: Lane, operation: Operation | null, expectedBytes: number) {
     this.#lane = lane;
-    this.operation = operation;
-    this.fulfil = fulfil;
-    this.fail = fail;
+    this.records = isAppend(operation) ? new GatheredRecords(expectedBytes) : null;
+    if (isAppend(operation))
+      this.operation = { ...operation, records: NO_RECORDS, cursor: operation.cursor && { ...operation.cursor } };
+    else if (operation?.kind === TIER_OPERATION.setRetention)
+      this.operation = { ...operation, retention: { ...operation.retention } };
+    else this.operation = operation;
+  }
+
+  get bytes(): number {
+    return this.records?.bytes ?? 0;
+  }
+
+  /** The memory that this change takes until it is settled. */
+  get pendingBytes(): number {
+    return this.bytes + CALL_BYTES * this.callers.length;
+  }
+
+  /** The operation with its records, which must be encoded at once. */
+  get whole(): Operation {
+    const { operation, records } = this;
+    return records === null ? (operation as Operation) : { ...(operation as Append), records: records.views() };
   }
 
   resolve(answer: Answer): void {
@@ -145,52 +147,51 @@ class Change implements Waiting {
     this.#lane.answered(this.flight as Flight);
   }
 
-  /** Tells the callers of a success, or hands a failure to the lane, which reports it later. */
-  settle(): void {
-    const { answer, joined } = this;
-    if (answer === null) for (const change of [this, ...(joined ?? [])]) this.#lane.failed(change, this.error);
-    else if (answer.status === STATUS.done) {
-      this.#succeed(answer.value);
-      if (joined !== null) for (const link of joined) link.#succeed((link.operation as Append).at);
-    } else {
-      const refusal = refusalOf(this.operation as Operation, answer);
-      this.#lane.failed(this, refusal);
-      if (joined !== null) for (const link of joined) this.#lane.failed(link, behind(refusal, link));
-    }
-  }
-
-  #succeed(value: number): void {
-    this.linkedTo = null;
-    if (this.#pooled !== null) copiesInFlight.give(this.#pooled.memory);
-    this.#pooled = null;
-    this.fulfil(value);
-  }
-
-  /** Forgets that this change was sent. Returns this change and the links that were joined to it. */
-  takeBack(): Change[] {
-    const changes = [this, ...(this.joined ?? [])];
-    if (this.#pooled !== null) this.operation = { ...(this.operation as Append), records: viewsOf(this.#pooled) };
-    this.answer = null;
-    this.joined = null;
-    return changes;
+  /** True if `later` asks for the index that follows the records of this change, for the same writer. */
+  isFollowedBy(later: Operation | null): boolean {
+    const { operation, records } = this;
+    if (!isAppend(later) || !isAppend(operation) || operation.at === 0) return false;
+    return later.at === operation.at + records!.count && later.fence === operation.fence;
   }
 
   /**
-   * Copies what the caller may change after the call has returned. A held change takes no buffer from the pool, because
-   * those buffers are up to twice as large as needed, and a burst may hold any number of changes.
+   * True if the append `later`, of `bytes` bytes, may become a part of this change. That needs two things: the later
+   * append must fail whenever this change fails, and it must have no reason of its own to be refused.
    */
-  copyArguments(): void {
-    if (this.#isCopied) return;
-    this.#isCopied = true;
+  gathers(later: InlineAppend, bytes: number, isLinked: boolean, isPlainLog: boolean): boolean {
+    const { operation, records } = this;
+    if (!isAppend(operation) || this.flight !== null || this.hasFailed || later.fence !== operation.fence) return false;
+    if ((conditionsOf(operation) | conditionsOf(later)) !== (isLinked ? AT : 0)) return false;
+    if (records!.bytes + bytes > MAX_GATHERED_BYTES) return false;
+    return isPlainLog || !records!.areJson() || later.records.every(isJson);
+  }
+
+  /** Tells the callers of a success. */
+  succeed(value: number): void {
+    this.linkedTo = null;
+    this.records?.release();
+    for (const { fulfil, offset } of this.callers) fulfil(value + offset);
+  }
+
+  /** Tells the callers of this change's own failure. A refusal concerns the first caller, and the others are behind it. */
+  fail(): void {
+    if (this.answer === null) for (const { fail } of this.callers) fail(this.error);
+    else {
+      this.callers[0]!.fail(this.error);
+      this.failBehind(this, 1);
+    }
+  }
+
+  /** Tells the callers, from the position `from` on, that they fail because the change `cause` has failed. */
+  failBehind(cause: Change, from = 0): void {
     const { operation } = this;
-    if (isAppend(operation)) {
-      let { records } = operation;
-      const bytes = records.reduce((sum, { length }) => sum + length, 0);
-      if (this.flight === null) records = viewsOf(copiedInto(Buffer.allocUnsafe(bytes), records));
-      else this.#pooled = copiedInto(copiesInFlight.take(bytes), records);
-      this.operation = { ...operation, records, cursor: operation.cursor && { ...operation.cursor } };
-    } else if (operation?.kind === TIER_OPERATION.setRetention)
-      this.operation = { ...operation, retention: { ...operation.retention } };
+    const at = isAppend(operation) ? operation.at : 0;
+    let error: ScriptoriumError | undefined;
+    for (const { fail, offset } of this.callers.slice(from)) {
+      if (at !== 0) error = behind(cause, { ...(operation as Append), at: at + offset });
+      error ??= behind(cause, operation);
+      fail(error);
+    }
   }
 
   /** True if this change must fail because `earlier` has failed. */
@@ -216,21 +217,19 @@ interface Flight {
   unansweredCount: number;
   /** The conditions of all its changes. */
   conditions: number;
-  /** The size of its records. It is counted only if the flight has a mark. */
+  /** The size of its records. */
   bytes: number;
 }
 
-/** True if the flight was sent behind an unanswered flight, so that the state machine may find it out of sequence. */
-const isPipelined = ({ mark }: Flight): boolean => mark !== null && mark.sequence > 1;
-
 /** The changes of one log that are not settled yet. */
 class Lane {
+  readonly #log: string;
   readonly #sender: Sender;
   readonly #newId: () => number;
   readonly #onIdle: () => void;
   /** The flights that are not settled yet, oldest first. */
   readonly #flights: Flight[] = [];
-  /** True once a change has had to wait. More changes are then likely to come while a flight is unanswered. */
+  /** True once a change has had to wait for a flight. More changes are then likely to come while a flight is unanswered. */
   #isBusy = false;
   /** The changes that were out of sequence. They are held again when the last flight has ended. */
   #takenBack: Change[] = [];
@@ -246,26 +245,73 @@ class Lane {
   #newest: Change | null = null;
   #newestTick = -1;
 
-  constructor(sender: Sender, newId: () => number, onIdle: () => void) {
+  #pendingBytes = 0;
+  /** The callers of `drained`. */
+  #producers: Pick<Caller, 'fulfil' | 'fail'>[] = [];
+
+  constructor(log: string, sender: Sender, newId: () => number, onIdle: () => void) {
+    this.#log = log;
     this.#sender = sender;
     this.#newId = newId;
     this.#onIdle = onIdle;
   }
 
-  add(change: Change, tick: number): void {
-    if (tick === this.#newestTick) {
-      change.isFirstInTick = false;
-      if (follows(change.operation, (this.#newest as Change).operation)) change.linkedTo = this.#newest;
+  /**
+   * Holds the change of a call, and returns it. An append is gathered into the newest change if that is possible.
+   * @param bytes - The size of an append's records with their headers.
+   */
+  hold(
+    operation: Operation | null,
+    bytes: number,
+    tick: number,
+    fulfil: Caller['fulfil'],
+    fail: Caller['fail'],
+  ): Change {
+    const newest = this.#newest;
+    const isSameTick = tick === this.#newestTick;
+    const isLinked = isSameTick && newest!.isFollowedBy(operation);
+    let change = newest;
+    if (!isAppend(operation) || !change?.gathers(operation, bytes, isLinked, this.#sender.isPlain(this.#log))) {
+      // A burst that has filled one change will probably fill the next.
+      const isBurst = isSameTick && bytes < MAX_GATHERED_BYTES && newest!.bytes + bytes > MAX_GATHERED_BYTES;
+      change = new Change(this, operation, isBurst ? MAX_GATHERED_BYTES : bytes);
+      change.isFirstInTick = !isSameTick;
+      if (isLinked) change.linkedTo = newest;
+      this.#held.push(change);
     }
+    change.callers.push({ fulfil, fail, offset: change.records?.count ?? 0 });
+    change.records?.add((operation as InlineAppend).records);
+    this.#pendingBytes += bytes + CALL_BYTES;
     this.#newest = change;
     this.#newestTick = tick;
-    if (this.#held.length === 0 && !this.#isStopped && this.#send(change)) return;
+    return change;
+  }
+
+  /** Called at the end of a tick in which changes were called. */
+  tickEnded(): void {
+    if (!this.#isStopped) this.#sendHeld();
+    if (this.#nextHeld === this.#held.length) return;
     this.#isBusy = true;
-    change.copyArguments();
-    this.#held.push(change);
     this.#releaseDrain ??= this.#sender.onStop(() => {
       this.#lastToDrain = this.#newest;
     });
+  }
+
+  get needsDrain(): boolean {
+    return this.#pendingBytes >= MAX_PENDING_BYTES || this.#isStopped;
+  }
+
+  /** Resolves when `needsDrain` is false. Rejects if a change fails first. */
+  async drained(): Promise<void> {
+    if (this.needsDrain) await new Promise((fulfil, fail) => this.#producers.push({ fulfil, fail }));
+  }
+
+  /** Resolves when the newest change has succeeded or failed. */
+  async settled(): Promise<void> {
+    const newest = this.#newest!;
+    if (newest.callers.length === 0) return;
+    this.#pendingBytes += CALL_BYTES;
+    await new Promise((resolve) => newest.callers.push({ fulfil: resolve, fail: resolve, offset: 0 }));
   }
 
   /** Lets a stopping node go on, once the changes that it waits for are no longer held. */
@@ -277,7 +323,7 @@ class Lane {
     this.#lastToDrain = null;
   }
 
-  failed(change: Change, error: unknown): void {
+  #fail(change: Change, error: unknown): void {
     change.error = error;
     change.hasFailed = true;
     this.#failed.push(change);
@@ -291,7 +337,7 @@ class Lane {
   answered(flight: Flight): void {
     const flights = this.#flights;
     if (--flight.unansweredCount > 0 || flight !== flights[0]) return;
-    const isAlone = flights.length === 1 && flight.changes.length === 1 && !isPipelined(flight);
+    const isAlone = flights.length === 1 && flight.changes.length === 1 && (flight.mark?.sequence ?? 1) === 1;
     while (flights[0]?.unansweredCount === 0) this.#settle(flights.shift() as Flight);
     if (flights.length === 0 && this.#takenBack.length > 0) {
       this.#held = [...this.#takenBack, ...this.#held.slice(this.#nextHeld)];
@@ -307,10 +353,24 @@ class Lane {
   #settle({ changes }: Flight): void {
     const first = changes[0] as Change;
     // No flight behind one that was out of sequence can be executed, even if its command has an unknown outcome.
-    if (this.#takenBack.length > 0 || first.answer?.status === STATUS.outOfSequence)
-      for (const change of changes) for (const each of change.takeBack()) this.#takenBack.push(each);
-    else for (const change of changes) change.settle();
+    const isTakenBack = this.#takenBack.length > 0 || first.answer?.status === STATUS.outOfSequence;
+    for (const change of changes) {
+      const { answer } = change;
+      if (isTakenBack) {
+        change.answer = null;
+        this.#takenBack.push(change);
+      } else if (answer?.status === STATUS.done) {
+        change.succeed(answer.value);
+        this.#forget(change);
+      } else this.#fail(change, answer === null ? change.error : refusalOf(change.operation as Operation, answer));
+    }
     changes.length = 0;
+  }
+
+  /** Called when the callers of a change have been told. */
+  #forget(change: Change): void {
+    this.#pendingBytes -= change.pendingBytes;
+    change.callers.length = 0;
   }
 
   /** Sends the change or fails it. Returns false if it has to wait for a flight. */
@@ -318,24 +378,23 @@ class Lane {
     const last = this.#flights.at(-1);
     try {
       if (change.operation === null) throw change.error;
-      if (last === undefined) this.#beginFlight(change, this.#firstMark(change.operation));
+      if (last === undefined) this.#beginFlight(change, this.#firstMark(change));
       else if (!this.#joinFlight(change, last)) {
         if (last.mark === null || !this.#mayBeginFlight()) return false;
         this.#beginFlight(change, { lane: last.mark.lane, sequence: last.mark.sequence + 1 });
       }
     } catch (error) {
-      change.joined = null;
       // A flight may yet be taken back, and its changes must not fail behind this later change. So fail only after it.
       if (last !== undefined) return false;
-      this.failed(change, error);
+      this.#fail(change, error);
       this.#reportSoon();
     }
     return true;
   }
 
   /** A small change to a quiet log gets no mark, because it would cost the state machine work, and rarely be of use. */
-  #firstMark(operation: Operation): SequenceMark | null {
-    if (!this.#isBusy && sizeOf(operation) < MIN_OUT_OF_LINE_BYTES) return null;
+  #firstMark({ bytes }: Change): SequenceMark | null {
+    if (!this.#isBusy && bytes < MIN_OUT_OF_LINE_BYTES) return null;
     return { lane: this.#newId(), sequence: 1 };
   }
 
@@ -346,49 +405,21 @@ class Lane {
   }
 
   #beginFlight(change: Change, mark: SequenceMark | null): void {
-    const conditions = conditionsOf(change.operation as Operation);
-    const operation = conditions === AT ? this.#joinChain(change) : (change.operation as Operation);
+    const operation = change.whole;
     const marked = mark === null ? operation : ({ ...operation, mark } as Operation);
     const command = this.#sender.add(marked, change) as CommandInProgress;
-    for (let left = change.joined?.length ?? 0; left > 0; left--) this.#held[this.#nextHeld++] = undefined;
-    const flight = { command, mark, changes: [], unansweredCount: 0, conditions, bytes: 0 };
+    const flight = { command, mark, changes: [], unansweredCount: 0, conditions: 0, bytes: 0 };
     this.#flights.push(flight);
-    this.#noteSent(change, operation, flight);
+    noteSent(change, flight);
   }
 
   /** Returns false if the flight's command has left or is full, or if the change may not share a flight. */
   #joinFlight(change: Change, flight: Flight): boolean {
-    const operation = change.operation as Operation;
-    const conditions = conditionsOf(operation);
-    if (change.linkedTo !== null || (flight.conditions & ~conditions) !== 0) return false;
-    if (this.#sender.add(operation, change, flight.command) === null) return false;
-    flight.conditions |= conditions;
-    this.#noteSent(change, operation, flight);
+    if (change.linkedTo !== null || (flight.conditions & ~conditionsOf(change.operation!)) !== 0) return false;
+    if (!this.#sender.isOpen(flight.command) || this.#sender.add(change.whole, change, flight.command) === null)
+      return false;
+    noteSent(change, flight);
     return true;
-  }
-
-  #noteSent(change: Change, sent: Operation, flight: Flight): void {
-    change.flight = flight;
-    flight.changes.push(change);
-    flight.unansweredCount++;
-    if (flight.mark !== null) flight.bytes += sizeOf(sent);
-    if (isPipelined(flight)) change.copyArguments();
-  }
-
-  /** Returns one atomic append for `first` and the held links that follow it. */
-  #joinChain(first: Change): Operation {
-    const operation = first.operation as InlineAppend;
-    const joined: Change[] = [];
-    let bytes = sizeOf(operation);
-    for (let link = this.#held[this.#nextHeld]; link?.linkedTo; link = this.#held[this.#nextHeld + joined.length]) {
-      const next = link.operation as InlineAppend;
-      bytes += sizeOf(next);
-      if (link.linkedTo !== (joined.at(-1) ?? first) || conditionsOf(next) !== AT || bytes > MAX_JOINED_BYTES) break;
-      joined.push(link);
-    }
-    if (joined.length === 0) return operation;
-    first.joined = joined;
-    return { ...operation, records: [first, ...joined].flatMap((link) => (link.operation as InlineAppend).records) };
   }
 
   #sendHeld(): void {
@@ -405,6 +436,7 @@ class Lane {
       this.#held = this.#held.slice(this.#nextHeld);
       this.#nextHeld = 0;
     }
+    if (this.#producers.length > 0 && !this.needsDrain) for (const { fulfil } of this.#producers.splice(0)) fulfil(0);
     if (this.#flights.length === 0 && this.#failed.length === 0) this.#onIdle();
   }
 
@@ -420,9 +452,11 @@ class Lane {
   #report(): void {
     const causes: Change[] = [];
     for (const change of this.#failed) {
-      change.fail(change.error);
+      change.fail();
+      this.#forget(change);
       if (!causes.some((cause) => isAlike(cause, change))) causes.push(change);
     }
+    for (const { fail } of causes.length === 0 ? [] : this.#producers.splice(0)) fail(behind(causes[0]!, null));
     const held = this.#held.slice(this.#nextHeld) as Change[];
     this.#failed = [];
     this.#held = [];
@@ -432,7 +466,9 @@ class Lane {
       if (cause === undefined && change.operation !== null) this.#held.push(change);
       else {
         change.hasFailed = true;
-        change.fail(cause === undefined ? change.error : behind(cause.error, change));
+        if (cause === undefined) change.fail();
+        else change.failBehind(cause);
+        this.#forget(change);
         if (cause === undefined && !causes.some((each) => isAlike(each, change))) causes.push(change);
       }
     }
@@ -445,6 +481,8 @@ export class OrderedChanges {
   #lastLaneId: number | null = null;
   readonly #ticks = new Ticks();
   readonly #lanes = new Map<string, Lane>();
+  /** The lanes that have got a change in this tick. */
+  readonly #called = new Set<Lane>();
 
   constructor(sender: Sender) {
     this.#sender = sender;
@@ -456,42 +494,80 @@ export class OrderedChanges {
     return this.#lastLaneId;
   };
 
-  /** Makes a change to `log`, and resolves with the answer's value. The operation is encoded or copied at once. */
-  ask(log: string, operation: Operation): Promise<number> {
-    const lane = this.#laneOf(log);
-    return new Promise((resolve, reject) =>
-      lane.add(new Change(lane, operation, resolve, reject), this.#ticks.current()),
-    );
+  /**
+   * Makes a change to `log`, and resolves with the answer's value. The operation is copied at once. `signal` ends only
+   * the wait. Throws TOO_LARGE.
+   */
+  ask(log: string, operation: Operation, signal?: AbortSignal): Promise<number> {
+    const bytes = isAppend(operation) ? outOfLineBytesOf(operation.records, MAX_RECORD_BYTES) : 0;
+    const lane = this.#laneToCall(log);
+    const tick = this.#ticks.current();
+    return new Promise((resolve, reject) => {
+      if (signal === undefined) return void lane.hold(operation, bytes, tick, resolve, reject);
+      const ignoreSignal = onAbort(signal, () => reject(abortedAppend(signal)));
+      const andIgnoreSignal =
+        <Value>(settle: (value: Value) => void) =>
+        (value: Value): void => {
+          ignoreSignal();
+          settle(value);
+        };
+      lane.hold(operation, bytes, tick, andIgnoreSignal(resolve), andIgnoreSignal(reject));
+    });
   }
 
   /** Rejects with `error`, for a call whose arguments were refused. The changes behind that call fail too. */
   refuse(log: string, error: unknown): Promise<number> {
-    const lane = this.#laneOf(log);
-    return new Promise((resolve, reject) =>
-      lane.add(Object.assign(new Change(lane, null, resolve, reject), { error }), this.#ticks.current()),
-    );
+    return new Promise((resolve, reject) => {
+      this.#laneToCall(log).hold(null, 0, this.#ticks.current(), resolve, reject).error = error;
+    });
   }
 
-  #laneOf(log: string): Lane {
+  /** True if the log has many changes that are not settled, or a failure that is not reported yet. */
+  needsDrain(log: string): boolean {
+    return this.#lanes.get(log)?.needsDrain ?? false;
+  }
+
+  /** Resolves when `needsDrain` is false. Rejects if a change of the log fails first. */
+  async drained(log: string): Promise<void> {
+    await this.#lanes.get(log)?.drained();
+  }
+
+  /** Resolves when the changes that were called so far have succeeded or failed. */
+  async settled(log: string): Promise<void> {
+    await this.#lanes.get(log)?.settled();
+  }
+
+  #laneToCall(log: string): Lane {
     let lane = this.#lanes.get(log);
     if (lane === undefined) {
-      lane = new Lane(this.#sender, this.#newLaneId, () => this.#lanes.delete(log));
+      const onIdle = (): void => {
+        this.#lanes.delete(log);
+        this.#called.delete(lane!);
+      };
+      lane = new Lane(log, this.#sender, this.#newLaneId, onIdle);
       this.#lanes.set(log, lane);
     }
+    if (this.#called.size === 0) systemClock.afterThis(this.#tickEnded);
+    this.#called.add(lane);
     return lane;
   }
+
+  readonly #tickEnded = (): void => {
+    for (const lane of this.#called) {
+      this.#called.delete(lane);
+      lane.tickEnded();
+    }
+    this.#sender.flush();
+  };
 }
 
-const sizeOf = (operation: Operation): number =>
-  isAppend(operation) ? operation.records.reduce((sum, { length }) => sum + length + 16, 0) : 0;
-
-/** True if `later` asks for the index that follows the records of `earlier`, for the same writer. */
-const follows = (later: Operation | null, earlier: Operation | null): boolean =>
-  isAppend(later) &&
-  isAppend(earlier) &&
-  earlier.at !== 0 &&
-  later.at === earlier.at + earlier.records.length &&
-  later.fence === earlier.fence;
+function noteSent(change: Change, flight: Flight): void {
+  change.flight = flight;
+  flight.changes.push(change);
+  flight.unansweredCount++;
+  flight.conditions |= conditionsOf(change.operation!);
+  flight.bytes += change.bytes;
+}
 
 const codeOf = ({ error }: Change): string | null => (isScriptoriumError(error) ? error.code : null);
 const fenceOf = ({ operation }: Change): number | null | undefined =>
@@ -500,12 +576,13 @@ const fenceOf = ({ operation }: Change): number | null | undefined =>
 const isAlike = (one: Change, other: Change): boolean =>
   codeOf(one) === codeOf(other) && fenceOf(one) === fenceOf(other);
 
-/** Returns the error for a change that is not made because an earlier change has failed with `cause`. */
-function behind(cause: unknown, { operation }: Change): ScriptoriumError {
-  if (isScriptoriumError(cause) && cause.outcome === 'not-executed') {
+/** Returns the error for a change that is not made because the change `earlier` has failed. */
+function behind(earlier: Change, operation: Operation | null): ScriptoriumError {
+  const cause = earlier.error;
+  if (earlier.operation !== null && isScriptoriumError(cause) && cause.outcome === 'not-executed') {
     if (SHARED.includes(cause.code)) return cause;
     const { code, nextIndex } = cause;
-    if (code === 'INDEX_TAKEN' && isAppend(operation) && operation.at !== 0 && operation.at !== nextIndex)
+    if (code === 'INDEX_TAKEN' && isAppend(operation) && operation.at !== 0 && operation.at < nextIndex!)
       return refusalOf(operation, { status: STATUS.indexTaken, value: nextIndex as number });
   }
   const why = cause instanceof Error ? cause.message : String(cause);

@@ -8,6 +8,7 @@
  * A "long" record is too large for a page (over 2 MiB), and is fetched in several parts.
  */
 
+import { asBuffer } from '../../../base/bytes.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -153,7 +154,12 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
   return {
     ...page,
     records: [
-      { logId: logIdAt(page, page.end), index: page.end, timestampMillis: long.timestampMillis, bytes: joined(parts) },
+      {
+        logId: logIdAt(page, page.end),
+        index: page.end,
+        timestampMillis: long.timestampMillis,
+        bytes: asBuffer(joined(parts)),
+      },
     ],
     end: page.end + 1,
   };

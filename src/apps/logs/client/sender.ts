@@ -13,6 +13,7 @@ import { assert } from '../../../core/assert.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import { Batcher } from '../../../net/rpc/batcher.ts';
 import type { LogService, ProposeOptions } from '../../../node/client/log-service.ts';
+import { beyondTail, fenced, neededBySnapshot } from '../../../storage/log.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
 import { isJson } from '../format/json.ts';
@@ -138,6 +139,24 @@ export class Sender {
     return this.#service.onStop?.(end);
   }
 
+  /** True if the log is known to accept records that are not JSON. */
+  isPlain(log: string): boolean {
+    return this.#plainLogs.has(log);
+  }
+
+  /** True if the command has not been sent yet. */
+  isOpen(command: CommandInProgress): boolean {
+    return (
+      this.#batcher.takes(command as Command, 0, this.#appendOptions) ||
+      this.#batcher.takes(command as Command, 0, this.#otherOptions)
+    );
+  }
+
+  /** Sends the command that is being filled, without waiting for the end of the tick. */
+  flush(): void {
+    this.#batcher.flush();
+  }
+
   /** Like `ask`, but resolves with the whole answer, even if the answer is a refusal. */
   send(operation: Operation): Promise<Answer> {
     return new Promise((resolve, reject) => this.add(operation, { resolve, reject }));
@@ -166,7 +185,8 @@ export class Sender {
     if (!this.#mayJoin(only, encoded.length, options)) return null;
     const command = this.#batcher.batchFor(encoded.length, options);
     command.writer.raw(encoded);
-    command.callers.push(waiting);
+    const isAssumedPlain = operation.kind === OPERATION.append && this.isPlain(operation.log);
+    command.callers.push(isAssumedPlain ? this.#notingJson(operation.log, true, waiting) : waiting);
     return command;
   }
 
@@ -197,6 +217,12 @@ export class Sender {
       !isAssumedPlain && records.every(isJson),
     );
     command.writer.raw(encodeOperation({ ...operation, records: outOfLineRecords }, SCRATCH));
+    command.callers.push(kind === OPERATION.append ? this.#notingJson(log, isAssumedPlain, waiting) : waiting);
+    return command;
+  }
+
+  /** Returns a replacement for `waiting`, which learns from the answer to an append whether `log` is a JSON stream. */
+  #notingJson(log: string, isAssumedPlain: boolean, waiting: Waiting): Waiting {
     const resolve = (answer: Answer): void => {
       if (this.#plainLogs.size >= MAX_PLAIN_LOGS) this.#plainLogs.clear();
       // The state machine sets `details` to say that the log is not a JSON stream, so the JSON check can be skipped.
@@ -205,8 +231,7 @@ export class Sender {
       if (answer.status !== STREAM_STATUS.notJson || !isAssumedPlain) waiting.resolve(answer);
       else waiting.reject(new ScriptoriumError('SUPERSEDED', `${log} has become a JSON stream; repeat the append`));
     };
-    command.callers.push(kind === OPERATION.append ? { resolve, reject: (error) => waiting.reject(error) } : waiting);
-    return command;
+    return { resolve, reject: (error) => waiting.reject(error) };
   }
 
   /** Proposes a finished command, and passes each answer, or the command's error, to the callers. */
@@ -267,13 +292,9 @@ export function refusalOf(operation: Operation, { status, value }: Answer): Scri
       `${source} no longer has the record ${index} that this change is based on: ${why}`,
     );
   }
-  if ('fence' in operation && status === STATUS.fenced)
-    return new ScriptoriumError(
-      'FENCED',
-      operation.fence
-        ? `the fence of ${log} is ${value || 'none'}, not ${operation.fence}`
-        : `a writer has acquired ${log}, so a change must carry the fence that acquire() returned`,
-    );
+  if ('fence' in operation && status === STATUS.fenced) return fenced(log, operation.fence, value);
+  if ('upTo' in operation && status === STATUS.beyondTail) return beyondTail(operation.upTo, value);
+  if (status === STATUS.neededBySnapshot) return neededBySnapshot(value);
   if (status === STATUS.owned) {
     const name = 'settings' in operation && 'deadLetter' in operation.settings ? operation.settings.deadLetter : log;
     const remedy = 'call a command that emits to it, or use another log; to drop old events, trim it or set retention';

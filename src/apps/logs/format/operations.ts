@@ -1,7 +1,8 @@
 /**
  * Binary format of commands to the named logs' state machine. A command is a list of operations, such as appends, and
- * its result has one answer for each operation. This file defines the basic operations. groups.ts, streams.ts and
- * tiers.ts define the operations of consumer groups, HTTP streams and the flusher. queries.ts defines the reads.
+ * its result has one answer for each operation. This file defines the basic operations. groups.ts, streams.ts,
+ * tiers.ts and hidden-logs.ts define the operations of consumer groups, HTTP streams, the flusher and snapshots.
+ * queries.ts defines the reads.
  *
  * Integers are little-endian. A name is a `u8 length` and ASCII text. Each operation begins with a `u8 kind`:
  *
@@ -37,6 +38,13 @@ import {
   isGroupOperation,
   readGroupOperation,
 } from './groups.ts';
+import {
+  encodeHiddenOperation,
+  type HiddenOperation,
+  isHiddenKind,
+  isHiddenOperation,
+  readHiddenOperation,
+} from './hidden-logs.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
 import { endOf, isOutOfLine, type NewRecords, type OutOfLineRecords, RECORDS } from './out-of-line.ts';
 import {
@@ -86,6 +94,10 @@ export const STATUS = {
   onlyDeadLetters: 8,
   /** The operation's `SequenceMark` does not continue its lane. */
   outOfSequence: 9,
+  /** The index is above the log's last index, which is the answer's value. */
+  beyondTail: 10,
+  /** The log cannot have both a snapshot, and a trim or a retention that would drop the records behind it. */
+  neededBySnapshot: 11,
 } as const;
 
 /**
@@ -158,6 +170,7 @@ export interface TruncatePrefix extends Fenced {
 export type Operation =
   | Append
   | GroupOperation
+  | HiddenOperation
   | (Fenced & { readonly kind: typeof OPERATION.delete })
   | TruncatePrefix
   | { readonly kind: typeof OPERATION.hold; readonly log: string; readonly cursor: Cursor }
@@ -227,6 +240,7 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
   if (operation.kind === OPERATION.releaseHold) return Uint8Array.of(operation.kind);
   if (isGroupOperation(operation)) return encodeGroupOperation(operation);
   if (isStreamOperation(operation)) return encodeStreamOperation(operation, memory);
+  if (isHiddenOperation(operation)) return encodeHiddenOperation(operation);
   if (isTierOperation(operation)) return encodeTierOperation(operation);
   const writer = new ByteWriter(memory);
   writer.u8(operation.kind);
@@ -337,6 +351,7 @@ function readOperation(reader: ByteReader, version: number): Operation {
 function readUnmarked(kind: number, reader: ByteReader, version: number): Operation {
   if (kind === OPERATION.hold && version >= 7)
     return { kind, log: reader.ascii(NAME), cursor: readCursor(reader, DELIVERY_CURSOR) };
+  if (isHiddenKind(kind) && version >= 7) return readHiddenOperation(kind, reader);
   if (kind !== OPERATION.dropUnread || version < 7) return readWithBase(kind, reader);
   const operation = readWithBase(reader.u8(), reader);
   if (operation.kind !== OPERATION.truncatePrefix && operation.kind !== TIER_OPERATION.setRetention)

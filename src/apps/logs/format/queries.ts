@@ -16,6 +16,7 @@
  *   records directly from the scribes (flushed-page.ts).
  */
 
+import { asBuffer } from '../../../base/bytes.ts';
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
@@ -36,6 +37,7 @@ export const QUERY = {
   /** Has no fields, and the answer `u8 1`. A client of release 0.3.0 asks this before it sends a `SequenceMark`. */
   acceptsMarks: 5,
   readers: 6,
+  snapshot: 7,
   catalog: 16,
   plan: 17,
   flushed: 18,
@@ -65,7 +67,7 @@ export interface LogRecord extends RecordPlace {
    */
   readonly timestampMillis: number;
   /** The content. You may keep it: it holds at most 8 KiB of memory, or four times its size. */
-  readonly bytes: Uint8Array;
+  readonly bytes: Buffer;
 }
 
 /** The answer to one read. `firstIndex` and `nextIndex` describe the whole log, not just the page. */
@@ -158,7 +160,12 @@ export function decodeRecords(log: Lineage, firstIndex: number, runs: readonly U
     for (const reader = new ByteReader(run); !reader.isAtEnd; ) {
       const length = reader.u32();
       const index = firstIndex + records.length;
-      records.push({ logId: logIdAt(log, index), index, timestampMillis: reader.u64(), bytes: reader.raw(length) });
+      records.push({
+        logId: logIdAt(log, index),
+        index,
+        timestampMillis: reader.u64(),
+        bytes: asBuffer(reader.raw(length)),
+      });
     }
   return records;
 }
@@ -184,6 +191,9 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
     (cursors) => [...cursors].map(([name, position]) => ({ name, position })),
   ),
 });
+
+/** Asks for the snapshot of a log. The answer is SNAPSHOT of hidden-logs.ts. Since version 7. */
+export const SNAPSHOT_QUERY = tagged(QUERY.snapshot, NAME_FIELD);
 
 /** Asks for the names that begin with `prefix` and come after `after`. The answer is NAMES. */
 export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FIELD, after: NAME_OR_NOTHING_FIELD }));

@@ -24,6 +24,7 @@ import type {
 import type { Caller } from '../../../node/worker/service.ts';
 import { namesExtents } from '../format/flushed-page.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
+import { isHidden } from '../format/hidden-logs.ts';
 import { decodeCommand, outOfLineRecordsOf } from '../format/operations.ts';
 import { checkOutOfLineValue, MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 import {
@@ -175,7 +176,7 @@ export class LogServer implements BuiltInService {
       this.#reads.changed(log);
       this.#waiters.changed(log);
       this.#consumers.changed(log);
-      this.#notifier.changed(log);
+      if (!isHidden(log)) this.#notifier.changed(log);
     }
   }
 

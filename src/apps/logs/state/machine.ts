@@ -6,6 +6,7 @@
  * - records.ts has the records of one log. The newest records are in memory (the tail). Older records have been flushed
  *   to data blobs, and only their locations (the extents) are in memory.
  * - groups.ts has the consumer groups, and streams.ts has what the HTTP protocol Durable Streams adds to a log.
+ * - hidden-logs.ts builds the snapshots and imports of logs from other logs.
  * - holds.ts finds the cursors that keep a log from being trimmed.
  * - lanes.ts keeps a client's commands in order while several of them are in flight.
  * - snapshot/ has the formats of snapshots.
@@ -22,6 +23,7 @@ import { PLACE, PLACEMENT_COMMAND, type PlacementReport, UNPLACED } from '../../
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
 import { encodeFlushedPage, MAX_READ_TOKEN_BYTES, PAGE_BYTES } from '../format/flushed-page.ts';
 import { isGroupKind } from '../format/groups.ts';
+import { isHidden, SNAPSHOT } from '../format/hidden-logs.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
 import {
@@ -36,6 +38,7 @@ import {
   SIZES,
   SIZES_QUERY,
   SLICE_LOGS,
+  SNAPSHOT_QUERY,
   STATUS_QUERY,
 } from '../format/queries.ts';
 import { MAX_LISTED_READERS, READERS, READERS_QUERY } from '../format/readers.ts';
@@ -104,6 +107,10 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
       return READERS.encode(
         [...table.readersOf(READERS_QUERY.decode(query))].sort(bySlowness).slice(0, MAX_LISTED_READERS),
       );
+    case QUERY.snapshot:
+      // A client asks this before it sends an operation on hidden logs, which would fail all others in its command.
+      if (table.version < 7) throw new Error('snapshots and imports need a newer version; upgrade all nodes first');
+      return SNAPSHOT.encode(table.hidden.snapshotOf(SNAPSHOT_QUERY.decode(query)));
     case QUERY.list:
       return list(table, LIST_QUERY.decode(query));
     case QUERY.sizes:
@@ -154,8 +161,10 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
   const writer = new ByteWriter(1024);
   let left = MAX_LISTED;
   for (const name of table.namesFrom(after < prefix ? prefix : `${after}\0`)) {
-    if (left-- === 0 || !name.startsWith(prefix)) break;
+    if (left === 0 || !name.startsWith(prefix)) break;
+    if (isHidden(name)) continue;
     writer.ascii(name);
+    left--;
   }
   return writer.written();
 }

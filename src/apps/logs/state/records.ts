@@ -52,6 +52,13 @@ export class Records {
     this.#recount();
   }
 
+  /** Makes a new, empty log begin at `firstIndex`. */
+  beginAt(firstIndex: number): void {
+    this.#firstIndex = firstIndex;
+    this.tail.restore(firstIndex, []);
+    this.#recount();
+  }
+
   /** Index of the oldest record; if there is none, the index that the next one gets. */
   get firstIndex(): number {
     return this.#firstIndex;

@@ -39,7 +39,7 @@ import {
   STREAM_STATUS,
   type StreamOperation,
 } from '../format/streams.ts';
-import type { Retention } from '../format/tiers.ts';
+import { KEEP_ALL, type Retention } from '../format/tiers.ts';
 import { ALL_PRODUCERS, boundOfLog, PRODUCERS } from './bounds.ts';
 import { MAX_PRODUCERS, MIN_IDLE_MILLIS, type ProducerRejection, Producers, type Progress } from './producers.ts';
 import { formatOf, hashOfStream, misplacedRow, ROW, type Row, type RowOf } from './snapshot/rows.ts';
@@ -65,6 +65,8 @@ export interface StreamLogs {
   append(name: string, records: NewRecords, timeMillis: number): void;
   /** Creates the log `name` with the records of `source` up to `lastIndex`. */
   fork(name: string, source: string, lastIndex: number): void;
+  /** Whether the log has a snapshot that needs all later records, and so can have no retention. */
+  isNeededBySnapshot(name: string): boolean;
   close(name: string): void;
   setRetention(name: string, retention: Retention): void;
   /** Deletes the log. The table then calls `Streams.deleted`. */
@@ -164,6 +166,8 @@ export class Streams {
         break;
       case STREAM_OPERATION.retain:
         if (log.fence !== 0) return this.#answer(name, STATUS.fenced);
+        if (operation.retention !== KEEP_ALL && this.#logs.isNeededBySnapshot(name))
+          return this.#answer(name, STATUS.neededBySnapshot);
         this.#logs.setRetention(name, operation.retention);
         break;
       case STREAM_OPERATION.renew:

@@ -1,7 +1,7 @@
 /**
  * The root of the named logs' replicated state: a table of all logs by name. The table applies each operation, or
- * passes it on to groups.ts, streams.ts or tiers/apply.ts. It also freezes the state and restores it (snapshot/).
- * Only committed entries change the state, so the state is the same on all workers.
+ * passes it on to groups.ts, streams.ts, hidden-logs.ts or tiers/apply.ts. It also freezes the state and restores it
+ * (snapshot/). Only committed entries change the state, so the state is the same on all workers.
  *
  * A typed state machine also embeds a table, and appends its events to logs in it. Such logs are "owned": clients can
  * read them, but cannot append to them.
@@ -26,6 +26,7 @@ import type { FrozenState } from '../../../node/machine/frozen-state.ts';
 import { MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import { epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
 import { isGroupOperation } from '../format/groups.ts';
+import { isHidden, isHiddenOperation } from '../format/hidden-logs.ts';
 import { DELIVERIES_LOG } from '../format/names.ts';
 import {
   type Answer,
@@ -46,6 +47,7 @@ import { LOGS_VERSION, OLDEST_LOGS_VERSION } from '../format/versions.ts';
 import { boundOfLog, CURSORS, DATA_BLOBS, LOGS } from './bounds.ts';
 import { countWhile } from './count-while.ts';
 import { Groups } from './groups.ts';
+import { HiddenLogs } from './hidden-logs.ts';
 import { CursorIndex, type CursorOwner } from './holds.ts';
 import { Lanes } from './lanes.ts';
 import { Records } from './records.ts';
@@ -162,13 +164,33 @@ export class LogTable {
     admits: () => this.admits(1),
     admitsCopies: () => this.ledger.admitsCopies,
     append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
-    fork: (name, source, lastIndex) => {
-      const log = this.#open(name);
-      log.records.deleted();
-      log.records = this.at(source).records.fork(lastIndex + 1, log.id);
-    },
+    fork: (name, source, lastIndex) => this.#fork(name, source, lastIndex + 1),
+    isNeededBySnapshot: (name) => this.hidden.isNeeded(name),
     close: (name) => this.#change(this.#open(name), { isClosed: true }),
     setRetention: (name, retention) => this.#retain(name, retention, false),
+    delete: (name) => this.#delete(name),
+  });
+  readonly hidden = new HiddenLogs({
+    at: (name) => this.at(name),
+    namesFrom: (name) => (this.version >= 7 ? this.namesFrom(name) : []),
+    refusalOfMore: (count) => (this.admits(count) ? null : FULL),
+    isPlain: (name) => {
+      const { id, isOwned, isClosed } = this.at(name);
+      return !isOwned && !isClosed && !this.streams.isJson(id) && !this.groups.keepLettersIn(name);
+    },
+    newFence: () => this.#newFence(),
+    open: (name) => this.#open(name).id,
+    create: (name, fence, firstIndex) => {
+      const log = this.#open(name);
+      log.records.beginAt(firstIndex);
+      this.#change(log, { fence });
+    },
+    adopt: (name, source) => {
+      const { retention } = this.at(name).records;
+      this.#fork(name, source, this.at(source).records.nextIndex).setRetention(retention);
+    },
+    trim: (name, index) => void this.#trim(name, index, false),
+    close: (name) => this.#change(this.#open(name), { isClosed: true }),
     delete: (name) => this.#delete(name),
   });
   readonly #logs = new Map<string, Log>();
@@ -376,9 +398,12 @@ export class LogTable {
     this.#begin('log' in operation ? operation.log : null, context);
     const deletes = operation.kind === OPERATION.delete || operation.kind === STREAM_OPERATION.delete;
     if (deletes && this.#declared.has(operation.log)) return OWNED;
+    if (this.version >= 7 && 'log' in operation && isHidden(operation.log) && !this.hidden.allows(operation))
+      return OWNED;
     if (isGroupOperation(operation)) return this.groups.apply(operation, context);
     if ('log' in operation && operation.log === DELIVERIES_LOG && !TRIMS.has(operation.kind)) return OWNED;
     if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
+    if (isHiddenOperation(operation)) return this.hidden.apply(operation);
     if ('basedOn' in operation && !this.#has(operation.basedOn)) return { status: STATUS.baseGone, value: 0 };
     if ('fence' in operation) {
       const { fence } = this.at(operation.log);
@@ -459,9 +484,22 @@ export class LogTable {
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
-    this.#lastFence = Math.max(this.#lastFence + 1, this.lowestNumber);
-    this.#change(log, { fence: this.#lastFence });
+    this.#change(log, { fence: this.#newFence() });
+    this.hidden.acquired(log.id);
     return { status: STATUS.done, value: log.fence };
+  }
+
+  #newFence(): number {
+    this.#lastFence = Math.max(this.#lastFence + 1, this.lowestNumber);
+    return this.#lastFence;
+  }
+
+  /** Replaces the records of the log `name` with those of `source` before `nextIndex`, and returns them. */
+  #fork(name: string, source: string, nextIndex: number): Records {
+    const log = this.#open(name);
+    log.records.deleted();
+    log.records = this.at(source).records.fork(nextIndex, log.id);
+    return log.records;
   }
 
   #setCursor(name: string, cursor: Cursor, basedOn?: RecordId): Answer {
@@ -486,20 +524,31 @@ export class LogTable {
     return DONE;
   }
 
-  /** Drops what no reader holds, and answers with the number of other records. The flusher drops those later. */
   #truncatePrefix({ log: name, upTo, dropUnread }: TruncatePrefix): Answer {
+    const { nextIndex } = this.at(name).records;
+    if (upTo >= nextIndex && this.version >= 7) return { status: STATUS.beyondTail, value: nextIndex - 1 };
+    if (this.hidden.isNeeded(name, upTo)) return this.#neededBySnapshot(name);
+    return { status: STATUS.done, value: this.#trim(name, Math.min(upTo, nextIndex - 1), dropUnread === true) };
+  }
+
+  #neededBySnapshot(name: string): Answer {
+    return { status: STATUS.neededBySnapshot, value: this.hidden.snapshotOf(name)!.index + 1 };
+  }
+
+  /** Drops what no reader holds, and returns the number of other records. The flusher drops those later. */
+  #trim(name: string, wanted: number, dropsUnread: boolean): number {
     const log = this.#toChange(name);
-    if (log === undefined) return DONE;
-    const wanted = Math.min(upTo, log.records.nextIndex - 1);
-    const reader = dropUnread === true ? null : this.slowestReaderOf(name);
+    if (log === undefined) return 0;
+    const reader = dropsUnread ? null : this.slowestReaderOf(name);
     log.records.truncatePrefix(Math.min(wanted, reader?.position ?? wanted));
     const held = Math.max(0, wanted + 1 - log.records.firstIndex);
     if (held > 0) this.#change(log, { trimIndex: Math.max(log.trimIndex, wanted) });
-    return { status: STATUS.done, value: held };
+    return held;
   }
 
   #setRetention({ log: name, retention, dropUnread }: SetRetention & Pick<TruncatePrefix, 'dropUnread'>): Answer {
     if (retention === KEEP_ALL && !this.#logs.has(name)) return DONE;
+    if (retention !== KEEP_ALL && this.hidden.isNeeded(name)) return this.#neededBySnapshot(name);
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     this.#retain(name, retention, dropUnread === true && retention !== KEEP_ALL);
@@ -527,6 +576,7 @@ export class LogTable {
     this.#logs.delete(name);
     this.#names.delete(name);
     this.streams.deleted(log.id);
+    this.hidden.deleted(log.id);
     this.#changed?.add(name);
   }
 
@@ -535,7 +585,7 @@ export class LogTable {
    * returns null.
    */
   #refusal(log: Log | undefined, cursor: Cursor | null): Answer | null {
-    if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
+    if (log === undefined) return this.admits(1) ? null : FULL;
     const isNew = cursor !== null && cursor.position > 0 && !log.cursors.has(cursor.name);
     const limit = MAX_CURSORS;
     return isNew && log.cursors.size >= limit ? { status: STATUS.tooManyCursors, value: limit } : null;
@@ -718,6 +768,7 @@ const sourceIn = (basedOn: RecordId | undefined, { position }: Cursor): string |
   basedOn?.index === position ? basedOn.log : undefined;
 
 const DONE: Answer = { status: STATUS.done, value: 0 };
+const FULL: Answer = { status: STATUS.full, value: MAX_LOGS };
 const OWNED: Answer = { status: STATUS.owned, value: 0 };
 
 /** The operations that do no more than drop old records. */

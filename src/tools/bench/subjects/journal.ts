@@ -82,7 +82,7 @@ async function openIn(directory: string, { allowBuffered, verify }: JournalOptio
   /** The index of the last entry that `follow` has read. Infinity if `follow` has not been called. */
   let readIndex = Number.POSITIVE_INFINITY;
   let scans = 0;
-  let trimming = Promise.resolve();
+  let trimming = Promise.resolve(0);
   let isOpen = true;
   // Drop old entries regularly, so that a long load does not fill the disk, and the log reuses files as in production.
   const timer = setInterval(() => {

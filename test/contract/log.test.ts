@@ -1,0 +1,125 @@
+/**
+ * Holds `DurableLog` and the named log to the contract of `Log`. The named log runs without a cluster here. The same model
+ * meets real clusters in ../e2e/replicated-log.test.ts, and simulated ones in ../sim/system/contract-scenario.ts.
+ */
+import assert from 'node:assert/strict';
+import { describe, type TestContext, test } from 'node:test';
+import { DurableLog, type Log } from '../../src/journal.ts';
+import { Random } from '../../src/tools/stress/random.ts';
+import { LocalLogs } from '../apps/logs/local-logs.ts';
+import { rotation } from '../harness/rotation.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { SEGMENT_BYTES } from '../storage/temporary.ts';
+import { Model } from './model.ts';
+
+/** Each of these returns a function that opens one log. A further call restarts the log. */
+const KINDS: Readonly<Record<string, (context: TestContext) => () => Promise<Log>>> = {
+  'a log on one disk'(context) {
+    const directory = temporaryDirectory();
+    let log: DurableLog | undefined;
+    context.after(() => log?.close());
+    return async () => {
+      await log?.close();
+      log = await DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES });
+      return log;
+    };
+  },
+  'a named log'() {
+    const local = new LocalLogs();
+    return async () => {
+      local.restart();
+      return local.logs.log('contract');
+    };
+  },
+};
+
+const state = (index: number, text = 'state') => ({ index, pieces: [Buffer.from(text)] });
+
+for (const [kind, prepare] of Object.entries(KINDS))
+  describe(kind, () => {
+    const open = (context: TestContext): Promise<Log> => prepare(context)();
+
+    for (const seed of [1, 2, 3, rotation.seed])
+      test(`behaves like the model under the random calls of seed ${seed}, and across restarts`, async (context) => {
+        const reopen = prepare(context);
+        const model = new Model(new Random(seed));
+        for (let round = 0; round < 8; round++) await model.exercise(await reopen(), 40);
+      });
+
+    test('throws at once if the options of a read are wrong', async (context) => {
+      const log = await open(context);
+      assert.throws(() => log.read({ from: 0 }), { code: 'BAD_OPTION' });
+      assert.throws(() => log.follow({ form: 1 } as never), { code: 'BAD_OPTION' });
+    });
+
+    test('ends the wait of an aborted append, which keeps its place', async (context) => {
+      const log = await open(context);
+      const controller = new AbortController();
+      const aborted = log.append(Buffer.from('one'), { signal: controller.signal });
+      const next = log.append(Buffer.from('two'));
+      controller.abort();
+      await assert.rejects(aborted, { code: 'ABORTED', outcome: 'unknown' });
+      assert.deepEqual([await next, `${await log.get(1)}`], [2, 'one']);
+    });
+
+    test('asks a producer that is too fast to wait', async (context) => {
+      const log = await open(context);
+      const entry = Buffer.alloc(2 ** 20);
+      const appends: Promise<number>[] = [];
+      while (!log.needsDrain) assert.ok(appends.push(log.append(entry)) < 100);
+      await log.drained();
+      assert.equal(log.needsDrain, false);
+      assert.equal((await Promise.all(appends)).at(-1), appends.length);
+    });
+
+    test('saves one snapshot for many writers who find it due together', async (context) => {
+      const log = await open(context);
+      let appliedIndex = 0;
+      let captures = 0;
+      const write = async (): Promise<void> => {
+        appliedIndex = await log.append(Buffer.from('entry'));
+        await log.saveSnapshot(() => state(appliedIndex, `capture ${++captures}`));
+      };
+      await Promise.all(Array.from({ length: 100 }, write));
+      assert.deepEqual([captures, (await log.loadSnapshot())?.index], [1, 100]);
+    });
+
+    test('tells the reader of a snapshot that a newer one has replaced it', async (context) => {
+      const log = await open(context);
+      await log.saveSnapshot(() => state(0));
+      const old = await log.loadSnapshot();
+      await log.saveSnapshot(() => state(0, 'newer'));
+      await assert.rejects(old![Symbol.asyncIterator]().next(), { code: 'RANGE_GONE' });
+    });
+
+    test('keeps the old snapshot and its entries if the writer is replaced while it saves a new one', async (context) => {
+      const log = await open(context);
+      const fence = await log.acquire();
+      await log.appendBatch([Buffer.from('one'), Buffer.from('two')], { fence });
+      await log.saveSnapshot(() => state(1), { fence });
+      async function* pieces(): AsyncGenerator<Buffer> {
+        yield Buffer.alloc(300_000);
+        await log.acquire();
+        yield Buffer.alloc(300_000);
+      }
+      const saved = log.saveSnapshot(() => ({ index: 2, pieces: pieces(), immutable: true }), { fence });
+      await assert.rejects(saved, { code: 'FENCED', outcome: 'not-executed' });
+      assert.deepEqual([(await log.loadSnapshot())?.byteLength, `${await log.get(2)}`], [5, 'two']);
+    });
+
+    test('lets a new writer in behind the refused append of an old one', async (context) => {
+      const log = await open(context);
+      const refused = assert.rejects(log.append(Buffer.of(), { at: 9 }), { code: 'INDEX_TAKEN' });
+      assert.equal(await log.append(Buffer.of(), { fence: await log.acquire() }), 1);
+      await refused;
+    });
+
+    test('reads large entries in reverse behind many small ones', async (context) => {
+      const log = await open(context);
+      const sizes = [...Array(20).fill(2 ** 20), ...Array(200).fill(10)];
+      await Promise.all(sizes.map((size) => log.append(Buffer.alloc(size))));
+      const found: number[][] = [];
+      for await (const { index, bytes } of log.read({ reverse: true })) found.push([index, bytes.length]);
+      assert.deepEqual(found, sizes.map((size, position) => [position + 1, size]).reverse());
+    });
+  });
