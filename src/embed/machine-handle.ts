@@ -5,7 +5,6 @@
  */
 import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
-import type { TransferListItem } from 'node:worker_threads';
 import { CodeCheck } from '../apps/typed/client/code-check.ts';
 import { type MachineClient, type MachineType, machineClient } from '../apps/typed/client/machine-client.ts';
 import { onAbort } from '../base/abort.ts';
@@ -66,7 +65,6 @@ export interface HandleParts {
       name: Name,
       input: Parameters<WorkerRequests[Name]>[1],
       options?: CallOptions,
-      transfer?: readonly TransferListItem[],
     ): Promise<Awaited<ReturnType<WorkerRequests[Name]>>>;
   };
   /** All handles of a node share its drain, because a loop on one shard may call another shard. */
@@ -283,11 +281,8 @@ export class MachineHandle<
     checkCommand(command);
     checkOutOfLineValue(outOfLineValue);
     const { evenIfFull = false, ...options } = all;
-    const input = { command: new Uint8Array(command), outOfLineValue: new Uint8Array(outOfLineValue), evenIfFull };
-    const { index, result } = await this.#thread.request('proposeOutOfLine', input, options, [
-      input.command.buffer,
-      input.outOfLineValue.buffer,
-    ]);
+    const applied = this.#thread.caller.proposeOutOfLine(command, outOfLineValue, evenIfFull, options);
+    const { index, result } = (await applied) as Applied;
     return { index, result: asBuffer(result) };
   }
 

@@ -3,13 +3,7 @@
  * dispatches the messages that come from it.
  */
 import cluster from 'node:cluster';
-import {
-  MessageChannel,
-  type MessagePort,
-  receiveMessageOnPort,
-  type TransferListItem,
-  Worker,
-} from 'node:worker_threads';
+import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -136,9 +130,8 @@ export class NodeThread {
     name: Name,
     input: Parameters<Requests[Name]>[1],
     options: CallOptions = {},
-    transfer: readonly TransferListItem[] = [],
   ): Promise<Awaited<ReturnType<Requests[Name]>>> {
-    return this.caller.ask(name, input, options, transfer) as Promise<never>;
+    return this.caller.ask(name, input, options) as Promise<never>;
   }
 
   async stop(): Promise<void> {

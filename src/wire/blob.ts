@@ -7,7 +7,9 @@
  * original writer computes these checksums, scribes store them, and the final reader verifies them, so they protect the
  * data from end to end.
  */
+
 import { sumBlocks } from '../base/addon/portable.ts';
+import { asBuffer, copyInto } from '../base/bytes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { u32At } from './byte-reader.ts';
 import { ByteWriter, putU32 } from './byte-writer.ts';
@@ -129,7 +131,7 @@ export function copierOf(parts: readonly Uint8Array[]): (into: Uint8Array) => Ui
   return (into) => {
     for (let filled = 0; filled < into.length; ) {
       const taken = parts[part]!.subarray(used, used + into.length - filled);
-      into.set(taken, filled);
+      copyInto(asBuffer(into), filled, taken);
       filled += taken.length;
       used += taken.length;
       if (used === parts[part]!.length) {

@@ -11,7 +11,8 @@
  * Each shard of a named machine has a caller of its own, whose other end is the shard's thread. That thread starts later
  * than the application's first calls, and may be replaced. So a caller can be disconnected, and its calls then wait here.
  */
-import type { MessagePort, TransferListItem } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
+import { copyInto } from '../../base/bytes.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { Batcher } from '../../net/rpc/batcher.ts';
@@ -52,14 +53,15 @@ const CALL_BYTES = 512;
 const GRACE_MILLIS = 1000;
 const MAX_ID = 2 ** 30 - 1;
 /** The requests that change the cluster. Once such a request is sent, a missed deadline leaves its outcome unknown. */
-const WRITING_REQUESTS: readonly string[] = ['proposeOutOfLine', 'removeMember', 'leave'];
+const WRITING_REQUESTS: readonly string[] = ['removeMember', 'leave'];
 const NO_BYTES = new Uint8Array(0);
 
 /** A call of one of the functions in ../requests.ts. */
 export interface OutgoingRequest {
   readonly name: string;
   readonly input: unknown;
-  readonly transfer: readonly TransferListItem[];
+  /** The block of `CommandMemory` that `input` has views of, if any. */
+  readonly block?: Buffer;
   /** True if the request may change the state. Its outcome is then unknown if no answer arrives. */
   readonly writes: boolean;
 }
@@ -183,13 +185,30 @@ export class Caller {
   }
 
   /** Runs the function `name` of ../requests.ts in the other thread, and resolves with its result. */
-  ask(
-    name: string,
-    input: unknown,
-    options: CallOptions = {},
-    transfer: readonly TransferListItem[] = [],
+  ask(name: string, input: unknown, options: CallOptions = {}): Promise<unknown> {
+    return this.request({ name, input, writes: WRITING_REQUESTS.includes(name) }, options);
+  }
+
+  /**
+   * Runs `proposeOutOfLine` of ../worker-requests.ts with a copy of both arrays. The copy is in the shared memory. A new
+   * buffer for each value made the node's thread run a full garbage collection eight times a second.
+   */
+  proposeOutOfLine(
+    command: Uint8Array,
+    value: Uint8Array,
+    evenIfFull: boolean,
+    options: CallOptions,
   ): Promise<unknown> {
-    return this.request({ name, input, transfer, writes: WRITING_REQUESTS.includes(name) }, options);
+    this.proposer.flush();
+    return this.#calls.start(options, (call) => {
+      const bytes = value.length + command.length;
+      const block = this.#memory.take(bytes);
+      copyInto(block, 0, value);
+      copyInto(block, value.length, command);
+      const outOfLineValue = block.subarray(0, value.length);
+      const input = { command: block.subarray(value.length, bytes), outOfLineValue, evenIfFull };
+      this.#enqueue(call, null, { name: 'proposeOutOfLine', input, block, writes: true });
+    });
   }
 
   receiveFrame(frame: Frame): void {
@@ -243,13 +262,14 @@ export class Caller {
     const id = (this.#lastId + 1) & MAX_ID;
     this.#lastId = id;
     const flags = (call.evenIfFull ? EVEN_IF_FULL : 0) | (call.mayAbort ? MAY_ABORT : 0) | (reads === null ? 0 : READS);
-    const size = (reads === null ? 1 : count) * CALL_BYTES + (request === null ? bytes.length : movedBytes(request));
+    const size = (reads === null ? 1 : count) * CALL_BYTES + (request?.block ?? bytes).length;
     const isWrite = request?.writes ?? reads === null;
     const queue = isWrite ? this.#writes : reads === null ? this.#others : this.#queries;
-    const outgoing = { queue, id, flags, count, value: 0, bytes, call, size, request, reads, encoded, block: null };
+    const block = request?.block ?? null;
+    const outgoing = { queue, id, flags, count, value: 0, bytes, call, size, request, reads, encoded, block };
     call.onEnd(() => {
       if (this.#sent.has(id)) this.#post({ kind: 'abort', id });
-      else queue.unsent.delete(outgoing);
+      else if (queue.unsent.delete(outgoing) && block !== null) this.#memory.give(block);
     });
     // A call with a signal waits for the end of the tick, because an abort until then leaves it certainly not executed.
     const leavesNow = !this.#isScheduled && isWrite && request === null && !call.mayAbort && queue.hasRoom;
@@ -298,7 +318,7 @@ export class Caller {
     } else {
       this.#frames.flush();
       try {
-        this.#post({ kind: 'request', id, name: request.name, input: request.input, deadlineMillis }, request.transfer);
+        this.#post({ kind: 'request', id, name: request.name, input: request.input, deadlineMillis });
       } catch (cause) {
         call.reject(
           new ScriptoriumError('BAD_OPTION', `the input must be plain data: ${(cause as Error).message}`, { cause }),
@@ -312,8 +332,8 @@ export class Caller {
     queue.sentBytes += outgoing.size;
   }
 
-  #post(message: ToThread, transfer?: readonly TransferListItem[]): void {
-    this.#port.postMessage(message, transfer);
+  #post(message: ToThread): void {
+    this.#port.postMessage(message);
   }
 
   readonly #resolve = ({ id, flags, value, bytes }: Item): void => {
@@ -335,6 +355,3 @@ export class Caller {
     return outgoing.call;
   }
 }
-
-const movedBytes = ({ transfer }: OutgoingRequest): number =>
-  transfer.reduce((sum, moved) => sum + ('byteLength' in moved ? moved.byteLength : 0), 0);

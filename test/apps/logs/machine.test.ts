@@ -78,7 +78,9 @@ test('logs match a model under random operations, whether or not they restart fr
           await onBoth((log) => log.delete({ fence }));
           all[name] = { firstIndex: 1, records: [], fence: 0 };
         } else if (kind === 'truncatePrefix') {
-          await onBoth((log) => log.truncatePrefix(Math.min(expected.firstIndex + number, nextIndex - 1), { fence, dropUnread: true }));
+          await onBoth((log) =>
+            log.truncatePrefix(Math.min(expected.firstIndex + number, nextIndex - 1), { fence, dropUnread: true }),
+          );
           const dropped = expected.records.splice(0, number + 1);
           expected.firstIndex += dropped.length;
         } else {

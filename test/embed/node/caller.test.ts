@@ -105,7 +105,7 @@ test('the caller sends a hung thread a bounded number of bytes, and holds back l
 test('stuck writes and stuck queries block neither each other nor a probe', async (context) => {
   const write = (caller: Caller) => caller.proposer.propose(Buffer.alloc(2 ** 20));
   const read = (caller: Caller) => caller.read(Buffer.alloc(2 ** 20), {});
-  const probe = (caller: Caller) => caller.request({ name: 'status', input: null, transfer: [], writes: false }, {});
+  const probe = (caller: Caller) => caller.request({ name: 'status', input: null, writes: false }, {});
   for (const stuck of [write, read]) {
     const { caller, sent } = open(context);
     for (let call = 0; call < 32; call++) stuck(caller).catch(() => {});
