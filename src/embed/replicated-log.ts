@@ -28,7 +28,7 @@ export interface ReplicatedLog extends NamedLog, AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Opens a {@link (ReplicatedLog:interface)}. */
+/** Opens a log that survives the loss of a host. See docs/guides/replicated-log.md. */
 export const ReplicatedLog = {
   /**
    * Starts a node, and resolves with its log when the cluster answers. The same call forms a cluster, joins it, restarts

@@ -301,7 +301,7 @@ export class LogReader implements ReadableLog {
 
   /**
    * Resolves with `snapshot`. Unlike that property, this method also exists on a replicated log.
-   * @example for await (const piece of (await log.loadSnapshot()) ?? []) console.log(piece);
+   * @example const coveredIndex = (await log.loadSnapshot())?.index ?? 0;
    */
   async loadSnapshot(): Promise<LogSnapshot | null> {
     return this.snapshot;

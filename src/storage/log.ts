@@ -139,7 +139,7 @@ export interface ReadableLog {
 
   /**
    * Resolves with the newest complete snapshot, or with null.
-   * @example for await (const piece of (await log.loadSnapshot()) ?? []) console.log(piece);
+   * @example const coveredIndex = (await log.loadSnapshot())?.index ?? 0;
    */
   loadSnapshot(): Promise<SavedSnapshot | null>;
 }

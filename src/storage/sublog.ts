@@ -327,7 +327,7 @@ export class Sublog extends LogReader implements Log {
    * Makes the caller the only writer of this log. Resolves with the number that its changes must carry as `fence`, once
    * that is durable. From this call's turn on, every change with another number or with none fails with FENCED. The
    * directory's lock keeps other processes out anyway, so a fence is for stores that also run on a replicated log.
-   * Release 0.3.0 cannot open a directory in which a log was acquired.
+   * Release 0.3.0 ignores the fence, and cannot read the snapshot of a log that was acquired.
    * @example await log.append(Buffer.from('mine'), { fence: await log.acquire() });
    * @throws NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, CLOSED.
    */

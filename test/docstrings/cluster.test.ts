@@ -21,6 +21,7 @@ import seats from '../../examples/seats/seats.ts';
 import version2 from '../../examples/seats/version-2/seats.ts';
 import { Rig } from '../../src/apps/testing/rig.ts';
 import * as main from '../../src/index.ts';
+import { DurableLog } from '../../src/journal.ts';
 import * as logs from '../../src/logs.ts';
 import * as machine from '../../src/machine.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
@@ -352,6 +353,17 @@ const SPECIAL: Readonly<Record<string, Special>> = {
   'apps/logs/client/message.ts signal': { isEndless: true },
   'apps/logs/client/named-log.ts append': { given: { orders: emptyLog } },
   'apps/logs/client/named-log.ts groups': { before: (run) => run.get('group') },
+  'apps/logs/client/named-log.ts importFrom': {
+    given: { DurableLog: () => DurableLog },
+    async before() {
+      await using old = await DurableLog.open({ directory: './orders', create: true });
+      await old.append(Buffer.from('created'));
+    },
+  },
+  'apps/logs/client/named-log.ts saveSnapshot': { given: { state: () => ({ index: 3, map: new Map([['tea', 5]]) }) } },
+  'apps/logs/client/named-log.ts truncatePrefix': {
+    before: async (run) => (await run.get<logs.NamedLog>('orders')).appendBatch(Array(100).fill(Buffer.from('paid'))),
+  },
   'apps/logs/client/named-log.ts readers': { before: (run) => run.get('group') },
   'apps/logs/client/named-logs.ts list': WITH_ORDERS,
   'apps/logs/client/named-logs.ts follow': WITH_ORDERS,
@@ -379,6 +391,11 @@ const SPECIAL: Readonly<Record<string, Special>> = {
     repeatsAfter: 'CHANGE_REFUSED',
   },
   'embed/node.ts stop': { given: { node: async (run) => startCounter(run, { address: await freeAddress() }) } },
+  'embed/replicated-log.ts close': {
+    given: {
+      log: async () => main.ReplicatedLog.open({ directory: temporaryDirectory(), address: await freeAddress() }),
+    },
+  },
   'embed/settings.ts peerCount': {
     addresses: { 'shop.svc:7101': async () => `localhost:${await freePorts(1)}` },
     async before() {

@@ -35,9 +35,12 @@ const SPECIAL: Readonly<Record<string, Special>> = {
   'storage/durable-log.ts backup': { callers: 4, errors: ['LOCKED', 'NOT_EMPTY'] },
   'storage/durable-log.ts close': { errors: ['CLOSED'] },
   'storage/journal-tools.ts inspectDirectory': { callers: 4, isClosed: true },
+  'storage/log.ts acquire': { errors: ['FENCED'] },
+  'storage/log.ts truncatePrefix': { drops: 100 },
   'storage/repair.ts planRepair': { callers: 4, isClosed: true },
   'storage/read-only-log.ts refresh': { callers: 4 },
   'storage/repair.ts repairDirectory': { callers: 4, isClosed: true, errors: ['LOCKED'] },
+  'storage/sublog.ts acquire': { errors: ['FENCED'] },
   'storage/sublog.ts appendBatch': { entries: 0, errors: ['INDEX_TAKEN', 'EARLIER_FAILED'] },
   'storage/sublog.ts truncatePrefix': { drops: 100 },
 };

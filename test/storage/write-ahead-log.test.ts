@@ -191,8 +191,20 @@ test('the stored format of an embedded log', async (context) => {
   await context.test('the description of a snapshot matches the golden file of version 1', () => {
     assert.equal(value.toString('hex'), golden);
   });
-  journal.apply({ sublog: 2 ** 52, value: value.fill(2, 0, 1) });
   await journal.close();
+  await using acquired = await open(directory);
+  await acquired.acquire();
+  await acquired.close();
+  const { journal: again } = await TestJournal.open(directory);
+  const withFence = Buffer.from(again.sublog(2 ** 52).value!);
+  await context.test('with a fence, it matches the golden file of version 2', () => {
+    assert.equal(
+      withFence.toString('hex'),
+      readFileSync(join(ROOT, 'test/golden/disk/snapshot-v2.hex'), 'utf8').trim(),
+    );
+  });
+  again.apply({ sublog: 2 ** 52, value: withFence.fill(3, 0, 1) });
+  await again.close();
   await context.test('a snapshot whose description has a later version is refused', async () => {
     await using later = await open(directory);
     assert.throws(() => later.snapshot, { code: 'UNSUPPORTED_FORMAT' });

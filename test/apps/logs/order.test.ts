@@ -4,6 +4,10 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NamedLog } from '../../../src/apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
+import { JSON_TYPE } from '../../../src/apps/logs/format/json.ts';
+import { encodeOperation } from '../../../src/apps/logs/format/operations.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
+import { DEFAULT_SETTINGS, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import { LocalLogs } from './local-logs.ts';
@@ -99,6 +103,25 @@ test('a chain of appends with `at` does not continue behind the record of a riva
     [await outcomes(calls), await initials(log)],
     [['INDEX_TAKEN', 'EARLIER_FAILED', 'EARLIER_FAILED'], 'r'],
   );
+});
+
+test('a burst of small appends goes out of line as one value, and a trickle stays in the tail', async () => {
+  const local = new LocalLogs();
+  const log = local.logs.log('orders');
+  const tailBytes = (): number => decodeCatalog(local.ask(encodeCatalogQuery())).tailBytes;
+  await Promise.all(Array.from({ length: 100 }, () => log.append(Buffer.alloc(1000))));
+  assert.equal(tailBytes(), 0);
+  await log.append(Buffer.alloc(1000));
+  assert.equal(tailBytes(), 1012);
+});
+
+test('in a burst to a JSON stream, a record that is not JSON does not fail the appends before it', async () => {
+  const local = new LocalLogs();
+  const settings = { ...DEFAULT_SETTINGS, contentType: JSON_TYPE };
+  const create = { log: 'json', settings, retention: {}, closes: false, fork: null, records: [] };
+  local.apply(encodeOperation({ kind: STREAM_OPERATION.create, ...create }));
+  const calls = ['1', '2', '{'].map((text) => local.logs.log('json').append(bytes(text)));
+  assert.deepEqual(await outcomes(calls), [1, 2, 'BAD_OPTION']);
 });
 
 test('a burst of small appends takes one command, and so does a chain with `at`', async () => {

@@ -1,15 +1,18 @@
 /** What only a named log has to say about snapshots, and imports. ../../contract/ has what it shares with `DurableLog`. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { Sender } from '../../../src/apps/logs/client/sender.ts';
 import { HIDDEN_OPERATION, hiddenNameOf } from '../../../src/apps/logs/format/hidden-logs.ts';
-import { OPERATION, STATUS } from '../../../src/apps/logs/format/operations.ts';
+import { encodeOperation, OPERATION, STATUS } from '../../../src/apps/logs/format/operations.ts';
 import { SIZES, SIZES_QUERY } from '../../../src/apps/logs/format/queries.ts';
 import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
 import { DurableLog, type ReadableLog } from '../../../src/journal.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 import { Model } from '../../contract/model.ts';
+import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 import { FlushedLogs } from './flushed-logs.ts';
@@ -132,6 +135,16 @@ test('no client can change a complete snapshot, or make a hidden log of its own'
   const beyondAll = await sender.send({ kind: HIDDEN_OPERATION.begin, ...owner, index: Number.MAX_SAFE_INTEGER });
   assert.equal(beyondAll.status, STATUS.beyondTail);
   assert.throws(() => local.logs.log(log), { code: 'BAD_OPTION' });
+});
+
+test('the operations on hidden logs keep their format', () => {
+  const owner = { log: 'a', writerFence: 2 };
+  const encoded = [
+    encodeOperation({ kind: HIDDEN_OPERATION.begin, ...owner, index: 3 }),
+    encodeOperation({ kind: HIDDEN_OPERATION.commit, ...owner, imported: 4, pieces: 5 }),
+  ];
+  const golden = readFileSync(join(ROOT, 'test/golden/machines/hidden-logs-v7.hex'), 'utf8');
+  assert.equal(encoded.map((bytes) => `${Buffer.from(bytes).toString('hex')}\n`).join(''), golden);
 });
 
 test('a cluster that still runs the version of 0.3.0 refuses a snapshot, and no append beside it', async () => {

@@ -372,7 +372,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
 
   /**
    * Resolves with the newest complete snapshot, or with null. Its pieces are fetched while you iterate over it.
-   * @example for await (const piece of (await orders.loadSnapshot()) ?? []) console.log(piece);
+   * @example const coveredIndex = (await orders.loadSnapshot())?.index ?? 0;
    * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   loadSnapshot(): Promise<SavedSnapshot | null> {
