@@ -7,20 +7,31 @@
 
 type Items<Item> = AsyncGenerator<Item, void, undefined>;
 
+/** The group that is being served. */
+interface Place<Item> {
+  group: Generator<Item, void, undefined> | null;
+}
+
+/** This is not declared inside `flattened`, because V8 makes a new prototype for each closure of a generator function. */
+async function* itemsOf<Item>(
+  groups: AsyncIterable<Generator<Item, void, undefined>>,
+  place: Place<Item>,
+): Items<Item> {
+  for await (const group of groups) {
+    place.group = group;
+    for (const item of group) yield item;
+  }
+}
+
 /**
  * Behaves like `for await (const group of groups) yield* group` in an async generator. A group computes an item only
  * when it is asked for, and the next group is asked for only when the one before has ended.
  */
 export function flattened<Item>(groups: AsyncIterable<Generator<Item, void, undefined>>): Items<Item> {
-  let current: Generator<Item, void, undefined> | null = null;
+  const place: Place<Item> = { group: null };
   /** Calls that are not settled yet. Later calls must wait behind them, to be answered in order. */
   let unsettled = 0;
-  const items = (async function* () {
-    for await (const group of groups) {
-      current = group;
-      for (const item of group) yield item;
-    }
-  })();
+  const items = itemsOf(groups, place);
   const counted =
     <Argument>(call: (argument: Argument) => ReturnType<Items<Item>['next']>) =>
     (argument?: Argument) => {
@@ -33,7 +44,7 @@ export function flattened<Item>(groups: AsyncIterable<Generator<Item, void, unde
   return Object.assign(items, end, {
     next() {
       try {
-        const result = unsettled === 0 ? current?.next() : undefined;
+        const result = unsettled === 0 ? place.group?.next() : undefined;
         return result?.done === false ? Promise.resolve(result) : waitForNext();
       } catch (error) {
         return end.throw(error);

@@ -84,6 +84,13 @@ for (const [kind, prepare] of Object.entries(KINDS))
       assert.deepEqual([captures, (await log.loadSnapshot())?.index], [1, 100]);
     });
 
+    test('replaces a snapshot by a later one with the same index', async (context) => {
+      const log = await open(context);
+      await log.saveSnapshot(() => state(0, 'old'));
+      await log.saveSnapshot(() => state(0, 'newer'));
+      assert.equal((await log.loadSnapshot())?.byteLength, 5);
+    });
+
     test('tells the reader of a snapshot that a newer one has replaced it', async (context) => {
       const log = await open(context);
       await log.saveSnapshot(() => state(0));

@@ -34,17 +34,14 @@ export const withValue = <Value>(inPage: LogRecord, decode: Decoder<Value>): Rec
   decoded(unpinnedRecord(inPage), decode);
 
 /** Like `withValue`, for a record that is already unpinned. */
-export const decoded = <Value>(record: LogRecord, decode: Decoder<Value>): RecordOf<Value> =>
+const decoded = <Value>(record: LogRecord, decode: Decoder<Value>): RecordOf<Value> =>
   (decode === asBytes ? record : { value: decode(record.bytes), ...record }) as RecordOf<Value>;
 
 /**
  * Yields the unpinned records of a page as one batch, as a reader gets them. If the decoder throws, the records before
  * the refused record are yielded first. So a reader of batches gets the same records as a reader of single records.
  */
-export function* batchOf<Value>(
-  page: readonly LogRecord[],
-  decode: Decoder<Value>,
-): Generator<RecordOf<Value>[], void> {
+function* batchOf<Value>(page: readonly LogRecord[], decode: Decoder<Value>): Generator<RecordOf<Value>[], void> {
   const batch = (decode === asBytes ? page.slice() : []) as RecordOf<Value>[];
   try {
     if (decode !== asBytes) for (const record of page) batch.push(decoded(record, decode));
@@ -53,4 +50,23 @@ export function* batchOf<Value>(
     throw error;
   }
   if (batch.length > 0) yield batch;
+}
+
+type Pages = AsyncIterable<readonly LogRecord[]>;
+
+/** Yields each page that is not empty as one batch. */
+export async function* batchesIn<Value>(pages: Pages, decode: Decoder<Value>): AsyncGenerator<RecordOf<Value>[], void> {
+  for await (const page of pages) yield* batchOf(page, decode);
+}
+
+/** Yields, for each page, a generator that decodes a record only when it is asked for. */
+export async function* recordsIn<Value>(
+  pages: Pages,
+  decode: Decoder<Value>,
+): AsyncGenerator<Generator<RecordOf<Value>, void>> {
+  for await (const page of pages) yield eachOf(page, decode);
+}
+
+function* eachOf<Value>(page: readonly LogRecord[], decode: Decoder<Value>): Generator<RecordOf<Value>, void> {
+  for (const record of page) yield decoded(record, decode);
 }

@@ -46,7 +46,7 @@ import { type LogReader, READERS, READERS_QUERY } from '../format/readers.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import type { Crowd } from './crowd.ts';
-import { batchOf, type Decoder, decoded, type RecordOf, withValue } from './decoder.ts';
+import { batchesIn, type Decoder, type RecordOf, recordsIn, withValue } from './decoder.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
 import type { Message } from './message.ts';
@@ -518,14 +518,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void, undefined> {
-    const decode = this.#decode;
-    function* oneByOne(records: readonly LogRecord[]): Generator<RecordOf<Value>, void, undefined> {
-      for (const record of records) yield decoded(record, decode);
-    }
-    async function* groupsOf(pages: AsyncIterable<readonly LogRecord[]>) {
-      for await (const records of pages) yield oneByOne(records);
-    }
-    return flattened(groupsOf(this.#pages(options)));
+    return flattened(recordsIn(this.#pages(options), this.#decode));
   }
 
   /**
@@ -541,11 +534,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   readBatches(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>[], void, undefined> {
-    const decode = this.#decode;
-    async function* batchesOf(pages: AsyncIterable<readonly LogRecord[]>) {
-      for await (const records of pages) yield* batchOf(records, decode);
-    }
-    return batchesOf(this.#pages(options));
+    return batchesIn(this.#pages(options), this.#decode);
   }
 
   #pages(options: ReadOptions): AsyncGenerator<readonly LogRecord[], void> {

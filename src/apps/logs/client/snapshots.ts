@@ -55,8 +55,8 @@ interface Hidden {
 interface Saves {
   /** Resolves when the newest call has ended, with or without an error. */
   ended: Promise<unknown>;
-  /** The index of the newest snapshot that one of these calls has saved; -1 if none has. */
-  savedIndex: number;
+  /** The newest snapshot that one of these calls has saved. */
+  saved: { readonly index: number } | null;
 }
 
 const hasCode = (error: unknown, ...codes: string[]): boolean =>
@@ -101,7 +101,7 @@ export class Snapshots {
 
   /** Calls for one log run one after the other. So many callers who find a snapshot due together cause only one. */
   async save(owner: Owner, capture: () => CapturedState): Promise<void> {
-    const saves = this.#saves.get(owner.log) ?? { ended: Promise.resolve(), savedIndex: -1 };
+    const saves = this.#saves.get(owner.log) ?? { ended: Promise.resolve(), saved: null };
     this.#saves.set(owner.log, saves);
     const saved = this.#saveInTurn(owner, capture, saves, saves.ended);
     const ended = Promise.allSettled([saves.ended, saved]).then(() => {
@@ -118,15 +118,17 @@ export class Snapshots {
     earlier: Promise<unknown>,
   ): Promise<void> {
     const { log } = owner;
+    const savedBefore = saves.saved;
+    const isCovered = (index: number): boolean => saves.saved !== savedBefore && index <= saves.saved!.index;
     await this.#access.changes.settled(log);
     const [lastIndex, stored] = await Promise.all([this.#lastIndexFor(owner), this.#stored(log)]);
     await earlier;
-    if (saves.savedIndex >= lastIndex) return;
+    if (isCovered(lastIndex)) return;
     // Appends may have resolved in this very tick. Their callers have all run before the next tick begins.
     await new Promise<void>((resolve) => systemClock.soon(resolve));
     const captured = captureState(capture);
     const { index } = captured;
-    if (index <= saves.savedIndex || index < (stored?.index ?? 0)) return;
+    if (isCovered(index) || index < (stored?.index ?? 0)) return;
     const pieces = storedPiecesOf(captured);
     try {
       await this.#withHidden(owner, index, pieces, ({ number }) => this.#commit(owner, index, 0, number));
@@ -134,7 +136,7 @@ export class Snapshots {
       // The snapshot of another writer has ended this one. That is as good, unless it is older.
       if (!hasCode(error, 'SUPERSEDED') || ((await this.#stored(log))?.index ?? -1) < index) throw error;
     }
-    saves.savedIndex = index;
+    saves.saved = { index };
   }
 
   /** Resolves with the last index of the log. Throws FENCED if the log has another writer. */
