@@ -1,5 +1,6 @@
 /**
- * Refuses a scribe's directory that an older or a newer release has written, before anything in it is changed.
+ * Refuses a scribe's directory that an older or a newer release has written, or that belongs to a `DurableLog`, before
+ * anything in it is changed.
  *
  * A node that found this out only later would already have voted and written, and could then run no state machine. So
  * the directory is first read without a lock. The files name their own formats. The version of the state machine is
@@ -9,6 +10,7 @@ import { NAMED_LOGS } from '../apps/logs/module.ts';
 import { checkRuntime } from '../apps/typed/format/runtimes.ts';
 import { markedVersion } from '../apps/typed/format/seal.ts';
 import { addon, type NativeView } from '../base/addon/addon.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 import { newerData, olderData } from '../base/releases.ts';
 import { isShortage } from '../base/shortage.ts';
 import { isLoad, lastIndex, type MachineCode } from '../core/types.ts';
@@ -20,17 +22,21 @@ import { BlobFiles } from '../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../storage/blobs/object-store.ts';
 import { codeOf } from '../storage/file-errors.ts';
 import { translateErrorsAsync } from '../storage/journal-errors.ts';
-import type { SublogState } from '../storage/journal-types.ts';
+import { DURABLE_LOG_OWNER, type SublogState } from '../storage/journal-types.ts';
 import { decodeBatch } from '../wire/batch/batch.ts';
 import { codeHashOf } from '../wire/objects.ts';
 
 type Log = SublogState & { readonly sublog: number };
 
-/** Rejects with UNSUPPORTED_FORMAT, or with a shortage. Damage and other faults are left to the journal's own start. */
+/** Rejects with UNSUPPORTED_FORMAT, WRONG_IDENTITY or a shortage. Other faults are left to the journal's own start. */
 export async function checkDirectory(directory: string): Promise<void> {
   const view = new (addon().NativeView)();
   try {
     const opened = await unlessUnreadable(translateErrorsAsync(() => view.open(directory, null)));
+    if (opened?.identity.scribeId === DURABLE_LOG_OWNER) {
+      const remedy = 'give the node a new directory, and copy the log with `importFrom`';
+      throw new ScriptoriumError('WRONG_IDENTITY', `${directory} belongs to a DurableLog; ${remedy}`);
+    }
     for (const log of opened?.sublogs ?? [])
       await unlessUnreadable(checkShard(directory, opened!.identity.clusterId, view, log));
   } finally {

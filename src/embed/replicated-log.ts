@@ -22,7 +22,8 @@ export interface ReplicatedLog extends NamedLog, AsyncDisposable {
   /** The node, for its events, its health, its members and further logs (`node.logs`). */
   readonly node: EmbeddedNode;
   /**
-   * Waits for the earlier changes, ends all iterations of `follow`, and stops the node.
+   * Waits for the earlier appends and truncations, ends all iterations of `follow`, and stops the node. A snapshot or an
+   * import that is not finished may fail with CLOSED.
    * @example await log.close();
    */
   close(): Promise<void>;
@@ -39,8 +40,8 @@ export const ReplicatedLog = {
    * @example
    *   await using log = await ReplicatedLog.open({ directory: 'data', address: '127.0.0.1:7100' });
    *   const index = await log.append(Buffer.from('order 1'));
-   * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT, RESOURCE_EXHAUSTED; DEADLINE_BEFORE_SEND if
-   * `signal` is aborted.
+   * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT, RESOURCE_EXHAUSTED; WRONG_IDENTITY for the
+   * directory of a `DurableLog`; DEADLINE_BEFORE_SEND if `signal` is aborted.
    */
   async open(options: ReplicatedLogOptions): Promise<ReplicatedLog> {
     checkArgument('options', options, OBJECT);

@@ -2,6 +2,7 @@
  * `Log`, the interface of a log on one disk (`DurableLog`) and of a replicated log (`ReplicatedLog`, `NamedLog`). This
  * file also has the checks and errors that both share. test/contract/ holds both to one model.
  */
+import type { Readable } from 'node:stream';
 import { types } from 'node:util';
 import { isBytes } from '../base/bytes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -126,7 +127,8 @@ export interface ReadableLog {
   /**
    * Yields the entries that the log has when the read begins, in order or in reverse.
    * @example for await (const { index, bytes } of log.read({ from: 2, limit: 10 })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next entry was dropped; BEYOND_TAIL if `from` is above `lastIndex + 1`.
+   * @throws RANGE_GONE if an entry that the read has yet to yield was dropped; BEYOND_TAIL if `from` is above
+   * `lastIndex + 1`.
    */
   read(options?: LogReadOptions): AsyncGenerator<LogEntry, void, undefined>;
 
@@ -149,7 +151,8 @@ export interface ReadableLog {
  * have no gaps. An entry is visible once it is durable.
  *
  * The changes of one object take effect in the order of the calls, whether or not they are awaited. If a change is
- * refused, so are those behind it, until its promise has rejected. So a burst of appends never leaves a hole.
+ * refused, so are the same writer's changes behind it, until its promise has rejected. So a burst of appends never leaves
+ * a hole.
  *
  * Besides the errors that are listed here, each call can fail with BAD_OPTION, with CLOSED, and with the errors of the
  * disk or the cluster, such as NO_SPACE or NO_QUORUM. The `outcome` of an error says whether a change was made.
@@ -177,7 +180,7 @@ export interface Log extends ReadableLog {
   /**
    * Resolves when there is room for more appends.
    * @example if (log.needsDrain) await log.drained();
-   * @throws EARLIER_FAILED if an earlier change is refused meanwhile.
+   * @throws EARLIER_FAILED if an earlier change is refused meanwhile, unless that change is fenced.
    */
   drained(): Promise<void>;
 
@@ -234,19 +237,31 @@ const checkCaptured = optionsCheck<CapturedState>({
   immutable: BOOLEAN,
 });
 
-/** Calls the user's function, and checks its result. */
-export function captureState(capture: () => CapturedState): CapturedState {
+/**
+ * Calls the user's function, checks its result, and passes that to `save` in the same tick. A stream of pieces belongs to
+ * the log from then on. It may fail before it is read, and must be closed even if it is never read.
+ */
+export async function withCapturedState(
+  capture: () => CapturedState,
+  save: (captured: CapturedState) => Promise<void>,
+): Promise<void> {
   const captured = capture();
   checkArgument('the result of capture', captured, CAPTURED);
   checkCaptured(captured);
-  return captured;
+  const stream = captured.pieces as Partial<Readable>;
+  stream.on?.('error', () => {}); // Reading the stream throws that error.
+  try {
+    await save(captured);
+  } finally {
+    stream.destroy?.();
+  }
 }
 
 /** For each piece of a snapshot, the parts in which it is stored. Each part must be copied as soon as it is yielded. */
 export type StoredPieces = AsyncIterable<Iterable<Uint8Array>>;
 
 /**
- * Returns the pieces of a snapshot in parts of at most 1 MiB. Call this in the tick of `captureState`, because it copies
+ * Returns the pieces of a snapshot in parts of at most 1 MiB. Call this in the tick of the capture, because it copies
  * the pieces of a live state at once. Read later, they would include entries behind the snapshot's index, and recovery
  * would apply those entries a second time.
  */

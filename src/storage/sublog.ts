@@ -21,7 +21,6 @@ import {
   beyondTail,
   CAPTURE,
   type CapturedState,
-  captureState,
   checkNotAborted,
   FENCE,
   fenced,
@@ -32,6 +31,7 @@ import {
   type LogChangeOptions,
   neededBySnapshot,
   storedPiecesOf,
+  withCapturedState,
 } from './log.ts';
 import { LogReader } from './log-reader.ts';
 import {
@@ -482,9 +482,10 @@ export class Sublog extends LogReader implements Log {
       // Appends may have resolved in this very tick. Their callers have all run before the next tick begins.
       await new Promise<void>((resolve) => systemClock.soon(resolve));
       if (this.#commit.refusal !== null) throw this.#commit.refusal;
-      const captured = captureState(capture);
-      if (isCovered(captured.index) || captured.index < (this.snapshot?.index ?? 0)) return;
-      await this.#writeSnapshot(captured, this.#snapshotCheck(captured.index, called, skipAhead, fence));
+      await withCapturedState(capture, async (captured) => {
+        if (isCovered(captured.index) || captured.index < (this.snapshot?.index ?? 0)) return;
+        await this.#writeSnapshot(captured, this.#snapshotCheck(captured.index, called, skipAhead, fence));
+      });
     };
     const saved = save();
     this.#snapshotsEnded = saved.catch(() => {});

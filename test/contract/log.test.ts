@@ -3,6 +3,7 @@
  * meets real clusters in ../e2e/replicated-log.test.ts, and simulated ones in ../sim/system/contract-scenario.ts.
  */
 import assert from 'node:assert/strict';
+import { PassThrough } from 'node:stream';
 import { describe, type TestContext, test } from 'node:test';
 import { DurableLog, type Log } from '../../src/journal.ts';
 import { Random } from '../../src/tools/stress/random.ts';
@@ -72,6 +73,15 @@ for (const [kind, prepare] of Object.entries(KINDS))
       assert.equal((await Promise.all(appends)).at(-1), appends.length);
     });
 
+    test('does not tell a producer that waits for room of the fenced append of an earlier writer', async (context) => {
+      const log = await open(context);
+      const fence = await log.acquire();
+      const entry = Buffer.alloc(2 ** 20);
+      const calls: Promise<unknown>[] = [assert.rejects(log.append(entry), { code: 'FENCED' })];
+      while (!log.needsDrain) calls.push(log.append(entry, { fence }));
+      await Promise.all([log.drained(), ...calls]);
+    });
+
     test('saves one snapshot for many writers who find it due together', async (context) => {
       const log = await open(context);
       let appliedIndex = 0;
@@ -82,6 +92,21 @@ for (const [kind, prepare] of Object.entries(KINDS))
       };
       await Promise.all(Array.from({ length: 100 }, write));
       assert.deepEqual([captures, (await log.loadSnapshot())?.index], [1, 100]);
+    });
+
+    test('reports the error of a stream of pieces, and closes a stream that it does not read', async (context) => {
+      const log = await open(context);
+      const failing = () => new PassThrough().destroy(new Error('unreadable'));
+      await assert.rejects(
+        log.saveSnapshot(() => ({ index: 0, pieces: failing(), immutable: true })),
+        /unreadable/,
+      );
+      const pieces = new PassThrough();
+      await assert.rejects(
+        log.saveSnapshot(() => ({ index: 0, pieces })),
+        { code: 'BAD_OPTION' },
+      );
+      assert.equal(pieces.destroyed, true);
     });
 
     test('replaces a snapshot by a later one with the same index', async (context) => {

@@ -1,6 +1,6 @@
 /** The store of docs/guides/replicated-log.md, as real processes that are killed: on one disk, and on three hosts. */
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Client, type Log, ReplicatedLog } from '../../src/index.ts';
@@ -183,4 +183,13 @@ test('open refuses a machine, and frees its port when the wait for the peers is 
     await assert.rejects(ReplicatedLog.open({ ...options, signal: AbortSignal.abort() }), {
       code: 'DEADLINE_BEFORE_SEND',
     });
+});
+
+test('open refuses the directory of a DurableLog, and adds nothing to it', async () => {
+  const directory = temporaryDirectory();
+  await (await DurableLog.open({ directory, create: true })).close();
+  const names = readdirSync(directory);
+  const opened = ReplicatedLog.open({ directory, address: `127.0.0.1:${(await freePorts(1))[0]}` });
+  await assert.rejects(opened, { code: 'WRONG_IDENTITY', message: /importFrom/ });
+  assert.deepEqual(readdirSync(directory), names);
 });

@@ -190,7 +190,7 @@ export class Caller {
   }
 
   /**
-   * Runs `proposeOutOfLine` of ../worker-requests.ts with a copy of both arrays. The copy is in the shared memory. A new
+   * Runs `proposeOutOfLine` of ../worker-requests.ts with a copy of both arrays. The copy is in `CommandMemory`. A new
    * buffer for each value made the node's thread run a full garbage collection eight times a second.
    */
   proposeOutOfLine(

@@ -166,7 +166,14 @@ test('an imported log has the indexes and the snapshot of its source, and goes o
     await model.exercise(source, 15 * (seed - 1));
     const local = new LocalLogs();
     const log = local.logs.log('imported');
+    await new Sender(local.service, {}).send({
+      kind: HIDDEN_OPERATION.begin,
+      log: log.name,
+      writerFence: 0,
+      index: 9999,
+    });
     await log.importFrom(source);
+    assert.equal(countOfLogs(local), source.snapshot === null ? 1 : 2, 'an interrupted import is deleted');
     local.restart();
     await model.acquire(log);
     await model.verify(log);

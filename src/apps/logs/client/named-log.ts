@@ -264,6 +264,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * limit how many do.
    * @example if (orders.needsDrain) await orders.drained();
    * @throws EARLIER_FAILED if an earlier change fails meanwhile, or its error if that is about the log or the cluster.
+   * A change that is fenced does not count.
    */
   drained(): Promise<void> {
     return this.#access.changes.drained(this.name);
@@ -381,10 +382,12 @@ export class NamedLog<Value = Uint8Array> implements Log {
 
   /**
    * Copies the entries and the snapshot of `source` into this log, which must never have had a record. The entries keep
-   * their indexes. All of them appear in one atomic step, so a failed import can simply be repeated. `source` is only
-   * read. The value and the other sublogs of a `DurableLog` are not copied.
+   * their indexes. All of them appear in one atomic step, so a failed import can simply be repeated. After an outcome
+   * `unknown`, INDEX_TAKEN may mean that the first call has succeeded. `source` is only read. The value and the
+   * other sublogs of a `DurableLog` are not copied.
    * @example await logs.log('imported').importFrom(await DurableLog.openReadOnly({ directory: './orders' }));
-   * @throws INDEX_TAKEN if this log is in use; SUPERSEDED if `source` has changed meanwhile; any error of reading
+   * @throws INDEX_TAKEN if this log is in use; SUPERSEDED if the first or last index of `source` changes meanwhile;
+   * any error of reading
    * `source`; FENCED, BAD_OPTION, FULL, MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */

@@ -2,7 +2,8 @@
  * Keeps one client's changes to a named log in the order of their calls, and keeps holes out of that order.
  *
  * Changes are held until their tick ends. Appends that are held one behind the other are gathered into one change, which
- * is one atomic append for the cluster, and is often large enough to go out of line. Each caller still gets its own index.
+ * is one atomic append for the cluster, and is often large enough to be written only once (../format/out-of-line.ts).
+ * Each caller still gets its own index.
  *
  * The cluster treats every command on its own. If two commands are in flight, the first may be refused or sent again
  * after a failover, while the second is applied. So the changes of one log travel in flights. A flight is as many
@@ -301,7 +302,7 @@ class Lane {
     return this.#pendingBytes >= MAX_PENDING_BYTES || this.#isStopped;
   }
 
-  /** Resolves when `needsDrain` is false. Rejects if a change fails first. */
+  /** Resolves when `needsDrain` is false. Rejects if a change fails first, unless that change is fenced. */
   async drained(): Promise<void> {
     if (this.needsDrain) await new Promise((fulfil, fail) => this.#producers.push({ fulfil, fail }));
   }
@@ -456,7 +457,9 @@ class Lane {
       this.#forget(change);
       if (!causes.some((cause) => isAlike(cause, change))) causes.push(change);
     }
-    for (const { fail } of causes.length === 0 ? [] : this.#producers.splice(0)) fail(behind(causes[0]!, null));
+    // `drained` does not know its caller's fence. The successor of a fenced writer must not be told that it is fenced.
+    const stop = causes.find((cause) => codeOf(cause) !== 'FENCED');
+    if (stop !== undefined) for (const { fail } of this.#producers.splice(0)) fail(behind(stop, null));
     const held = this.#held.slice(this.#nextHeld) as Change[];
     this.#failed = [];
     this.#held = [];

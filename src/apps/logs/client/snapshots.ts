@@ -7,13 +7,13 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import {
   beyondTail,
   type CapturedState,
-  captureState,
   fenced,
   gapAfterSnapshot,
   type ReadableLog,
   type SavedSnapshot,
   type StoredPieces,
   storedPiecesOf,
+  withCapturedState,
 } from '../../../storage/log.ts';
 import {
   HIDDEN_OPERATION,
@@ -126,17 +126,21 @@ export class Snapshots {
     if (isCovered(lastIndex)) return;
     // Appends may have resolved in this very tick. Their callers have all run before the next tick begins.
     await new Promise<void>((resolve) => systemClock.soon(resolve));
-    const captured = captureState(capture);
-    const { index } = captured;
-    if (isCovered(index) || index < (stored?.index ?? 0)) return;
-    const pieces = storedPiecesOf(captured);
+    await withCapturedState(capture, async (captured) => {
+      const { index } = captured;
+      if (isCovered(index) || index < (stored?.index ?? 0)) return;
+      await this.#write(owner, index, storedPiecesOf(captured));
+      saves.saved = { index };
+    });
+  }
+
+  async #write(owner: Owner, index: number, pieces: StoredPieces): Promise<void> {
     try {
       await this.#withHidden(owner, index, pieces, ({ number }) => this.#commit(owner, index, 0, number));
     } catch (error) {
       // The snapshot of another writer has ended this one. That is as good, unless it is older.
-      if (!hasCode(error, 'SUPERSEDED') || ((await this.#stored(log))?.index ?? -1) < index) throw error;
+      if (!hasCode(error, 'SUPERSEDED') || ((await this.#stored(owner.log))?.index ?? -1) < index) throw error;
     }
-    saves.saved = { index };
   }
 
   /** Resolves with the last index of the log. Throws FENCED if the log has another writer. */
@@ -194,7 +198,7 @@ export class Snapshots {
       await this.#fill(owner, hidden, records);
       await commit(hidden);
     } catch (error) {
-      // The state machine refuses this if the commit has succeeded after all. If it fails, a later snapshot cleans up.
+      // The deletion is refused if the commit has succeeded after all. If the deletion is lost, a later commit cleans up.
       this.#access.sender.send({ kind: OPERATION.delete, log: hidden.name, fence: number }).catch(() => {});
       throw error;
     }

@@ -143,7 +143,8 @@ export class HiddenLogs {
     if (refusal !== null) return refusal;
     if (imported !== null) {
       logs.adopt(name, imported);
-      logs.delete(imported);
+      // The others are left over from imports that were interrupted. The records of `imported` live on in the log.
+      for (const other of unfinished) if (other !== pieces) logs.delete(other);
     }
     if (pieces !== null) this.#switchTo(name, pieces);
     return { status: STATUS.done, value: 0 };
