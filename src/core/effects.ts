@@ -229,6 +229,11 @@ export interface WorkerOptions {
   readonly firstInflightBytes: number;
   /** Approximate maximum size in bytes of an append message or a catch-up read. Each contains at least one batch. */
   readonly maxAppendBytes: number;
+  /**
+   * For how long the leader gathers committed batches for a learner at which nobody waits (worker/followers.ts). 0: every
+   * learner gets each batch when it is proposed.
+   */
+  readonly gatherMillis: number;
   /** Maximum number of learners that the leader sends the log to. The other learners read the log from scribes. */
   readonly maxFedLearners: number;
   /**

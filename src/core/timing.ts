@@ -128,6 +128,9 @@ function lease(name: string, millis = 0): number {
 const bad = (rule: string, given: number): ScriptoriumError =>
   new ScriptoriumError('BAD_OPTION', `${rule}; it was given as ${given}`);
 
+/** A learner that has asked for a read index gets each batch at once for at least this long. */
+export const URGENT_MILLIS = 1000;
+
 /** Settings that users cannot change. */
 const BOUNDS = {
   clockDrift: 0.05,
@@ -137,6 +140,7 @@ const BOUNDS = {
   maxInflightBytes: 8 * MEBIBYTE,
   firstInflightBytes: MEBIBYTE,
   maxAppendBytes: MEBIBYTE,
+  gatherMillis: 20,
   maxFedLearners: 3,
   quietLogBytes: MEBIBYTE / 4,
   maxUnappliedBytes: 64 * MEBIBYTE,

@@ -168,6 +168,7 @@ export class HostileCluster {
         maxUnappliedBytes: random.pick([500, 10_000]),
         maxFedLearners: random.pick([1, 3]),
         quietLogBytes: random.pick([0, 100_000]),
+        gatherMillis: random.pick([0, 20]),
       },
       random: () => random.next(),
       encodeNoop: (term, firstIndex) => encodeNoopBatch({ term, firstIndex, timestampMillis: 0 }),

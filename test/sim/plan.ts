@@ -183,6 +183,7 @@ export function makePlan(seed: number, random: Random): Plan {
       ...workerOptions(random),
       maxFedLearners: [64, 1, 0][seed % 3] as number,
       quietLogBytes: [0, 10_000, 1 << 18][Math.floor(seed / 3) % 3] as number,
+      gatherMillis: Math.floor(seed / 9) % 2 === 0 ? 0 : 20,
       hearingMillis: seed % 2 === 0 ? 75 : 0,
     },
     scribeTimeoutMillis: null,
@@ -205,7 +206,9 @@ function chooseFaults(random: Random): ReadonlyMap<FaultKind, number> {
   return new Map(kinds.map((kind) => [kind, intervalMillis * (0.5 + random.next())]));
 }
 
-function workerOptions(random: Random): Omit<WorkerOptions, 'maxFedLearners' | 'quietLogBytes' | 'hearingMillis'> {
+function workerOptions(
+  random: Random,
+): Omit<WorkerOptions, 'maxFedLearners' | 'quietLogBytes' | 'gatherMillis' | 'hearingMillis'> {
   const tiny = random.chance(0.5);
   return {
     heartbeatMillis: 50,

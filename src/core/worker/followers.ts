@@ -4,6 +4,11 @@
  * (R15). A follower that needs entries which the leader no longer has in memory is told to read them from a scribe
  * (R16). This file only tracks what each follower has; leadership.ts decides what is committed.
  *
+ * A write waits only for scribes, but each message to a learner wakes threads on both hosts. So while the log is busy, the
+ * leader gathers committed batches for `gatherMillis`, and then *releases* them to all learners in one message. The first
+ * commit after a pause is released at once. A learner at which somebody waits says so by asking for a read index. It is
+ * then *urgent* for a while, and gets each batch and each commit index at once.
+ *
  * Appends also carry the number of a *ReadIndex round*, which is one check that this worker still leads. A scribe
  * confirms the leader by repeating that number in its answer (read-index.ts).
  */
@@ -13,6 +18,7 @@ import type { WorkerOptions } from '../effects.ts';
 import { MAX_SCRIBES } from '../limits.ts';
 import { type Append, type AppendReply, type PeerKey, scribeKey } from '../messages.ts';
 import { isMember, isNonVoter, membersOf } from '../quorum.ts';
+import { URGENT_MILLIS } from '../timing.ts';
 import { type Batch, type EntryId, type Index, lastIndex, type ScribeMember, type StorageUuid } from '../types.ts';
 import { HeartbeatPace } from './heartbeat-pace.ts';
 import type { Admission, ReadIndex } from './read-index.ts';
@@ -48,6 +54,8 @@ class Progress {
   /** When the last append was sent, and the commit index that it carried. */
   sentAt = Number.NEGATIVE_INFINITY;
   sentCommit: Index = 0;
+  /** Until this time, a learner does not wait for releases. */
+  urgentUntil = Number.NEGATIVE_INFINITY;
   /** True while the leader waits for this follower to answer, or to read missing log entries from a scribe. */
   waiting = false;
   /** The index up to which the follower was last told to read from a scribe. */
@@ -167,6 +175,9 @@ export class Followers {
   #admissions: Admission[] = [];
   /** The last append that was built. Followers at the same position share this object, so it is encoded once. */
   #shared: Append | null = null;
+  /** The commit index at the last release, and the time of that release. */
+  #released: Index = 0;
+  #releasedAt = Number.NEGATIVE_INFINITY;
   #heartbeatAt: number;
   readonly #pace: HeartbeatPace | null;
 
@@ -243,6 +254,13 @@ export class Followers {
     return this.#heartbeatAt;
   }
 
+  /** When the gathered batches are due. Infinite if there are none. */
+  get releaseAt(): number {
+    const { commit, options } = this.#state;
+    const hasGathered = this.#released < commit && this.#learners.size > 0;
+    return hasGathered ? this.#releasedAt + options.gatherMillis : Number.POSITIVE_INFINITY;
+  }
+
   /** The last index that every follower is known to hold. */
   get lowestMatch(): Index {
     let lowest = this.#state.log.tail.index;
@@ -304,6 +322,7 @@ export class Followers {
     const { log, now, options } = this.#state;
     const start = log.endsBatch(tail) ? tail : log.hintFor(tail);
     const progress = new Progress(start.index + 1, now);
+    if (this.#learners.size === 0) this.#released = this.#state.commit;
     this.#learners.add(key);
     this.#progress.set(key, progress);
     progress.fetches = this.#learners.size; // each new learner reads from a different scribe, to spread the load
@@ -318,6 +337,21 @@ export class Followers {
     if (progress?.mode !== 'relay') return;
     progress.restart(progress.next);
     this.supply(learner, progress);
+  }
+
+  /** Sends a learner all that it lacks now, and for a while does so without gathering. A transfer ends within that time. */
+  hurry(learner: PeerKey): void {
+    const { now, options } = this.#state;
+    const progress = this.#progress.get(learner);
+    if (progress === undefined || !this.#learners.has(learner)) return;
+    const wasGathering = this.#isGathering(learner, progress);
+    progress.urgentUntil = now + Math.max(URGENT_MILLIS, options.electionTimeoutMinMillis);
+    if (wasGathering) this.#supplyLearner(learner, progress);
+  }
+
+  #isGathering(key: PeerKey, progress: Progress): boolean {
+    const { now, options } = this.#state;
+    return options.gatherMillis > 0 && now >= progress.urgentUntil && this.#learners.has(key);
   }
 
   #isRelayed(key: PeerKey): boolean {
@@ -471,8 +505,9 @@ export class Followers {
   #stream(key: PeerKey, progress: Progress): void {
     assert(progress.mode === 'replicate', 'entries are streamed only to a follower whose log is known to match');
     const { log, options } = this.#state;
-    while (progress.next <= log.tail.index && progress.hasSpace(options)) {
-      const whole = log.slice(progress.next, options.maxAppendBytes);
+    const end = this.#isGathering(key, progress) ? this.#released : log.tail.index;
+    while (progress.next <= end && progress.hasSpace(options)) {
+      const whole = log.slice(progress.next, options.maxAppendBytes, end);
       const batches = this.#learners.has(key) ? asStubs(whole) : whole;
       this.#append(key, progress, batches, false);
       let bytes = 0;
@@ -501,7 +536,7 @@ export class Followers {
   }
 
   /**
-   * Sends a new commit index to the learners immediately. Scribes normally get the commit index with the next append.
+   * Sends a new commit index to the learners, unless it is gathered. Scribes normally get it with the next append.
    * But if a bulk batch was committed, the scribes are told immediately too, because a reader may be about to ask them
    * for that batch's content.
    */
@@ -511,14 +546,34 @@ export class Followers {
       if (progress?.mode === 'replicate' && progress.sentCommit < this.#state.committedBulk)
         this.#append(key, progress, [], true);
     }
+    if (this.#state.now >= this.releaseAt) this.#release();
+    else this.#supplyLearners();
+  }
+
+  /** Sends the gathered batches if they are due. */
+  releaseIfDue(): void {
+    if (this.#state.now >= this.releaseAt) this.#release();
+  }
+
+  #release(): void {
+    this.#released = this.#state.commit;
+    this.#releasedAt = this.#state.now;
+    this.#supplyLearners();
+  }
+
+  #supplyLearners(): void {
     for (const key of this.#learners) {
       const progress = this.#progress.get(key);
       assert(progress !== undefined, 'the leader tracks the progress of every learner');
-      this.supply(key, progress);
-      if (progress.mode === 'replicate' && progress.sentCommit < this.#state.commit) {
-        this.#append(key, progress, [], false);
-      }
+      this.#supplyLearner(key, progress);
     }
+  }
+
+  /** Like `supply`, but also sends a commit index for entries that the learner has already. */
+  #supplyLearner(key: PeerKey, progress: Progress): void {
+    this.supply(key, progress);
+    const commit = this.#isGathering(key, progress) ? this.#released : this.#state.commit;
+    if (progress.mode === 'replicate' && progress.sentCommit < commit) this.#append(key, progress, [], false);
   }
 
   /** Starts a ReadIndex round: asks every scribe to answer immediately (R19). */
@@ -560,6 +615,8 @@ export class Followers {
       this.#leaving = [];
       this.#state.changed = true;
     }
+    // A heartbeat names the commit index. A learner that lacked the entries up to there would count as lagging.
+    if (this.releaseAt < Number.POSITIVE_INFINITY) this.#release();
     for (const [key, progress] of this.#progress) {
       if (progress.mode === 'fetch') progress.waiting &&= now - progress.movedAt < options.electionTimeoutMinMillis;
       if (progress.mode === 'relay') progress.waiting = false;

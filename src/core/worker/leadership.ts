@@ -78,7 +78,7 @@ export class Leadership {
   }
 
   get wakeAt(): number {
-    return Math.min(this.#followers.heartbeatAt, this.#transfer.wakeAt);
+    return Math.min(this.#followers.heartbeatAt, this.#followers.releaseAt, this.#transfer.wakeAt);
   }
 
   /** True if no other leader can have been elected by `now`, so this worker's commit index is current (R22). */
@@ -144,6 +144,7 @@ export class Leadership {
       this.#refuse(read);
       return;
     }
+    if (from !== null) this.#followers.hurry(from);
     if (this.holdsLease(this.#state.now)) {
       this.#serve(read, this.#state.commit);
       return;
@@ -219,6 +220,7 @@ export class Leadership {
     const hasAnswered = (uuid: StorageUuid): boolean => this.#followers.hasAnswered(uuid);
     if (!isCommitQuorum(configuration.configuration, hasAnswered)) return false;
     if (now >= this.#followers.heartbeatAt) this.#renewLease();
+    this.#followers.releaseIfDue();
     this.#followers.heartbeat();
     this.#members.tick();
     this.#transfer.tick();

@@ -140,15 +140,16 @@ export class VolatileLog {
 
   /**
    * Returns whole batches, starting at the index `from`, which must be the start of a batch. Their total size is at
-   * most `maxBytes`, except that the first batch is always included.
+   * most `maxBytes`, except that the first batch is always included. No batch begins after the index `through`.
    */
-  slice(from: Index, maxBytes: number): readonly Batch[] {
+  slice(from: Index, maxBytes: number, through: Index = this.tail.index): readonly Batch[] {
     const start = this.#positionAfter(from - 1);
     assert(from > this.tail.index || this.#batches[start]?.firstIndex === from, 'a slice begins where a batch begins');
     let end = start;
     for (let bytes = 0; end < this.#batches.length; end++) {
-      bytes += (this.#batches[end] as Batch).bytes.length;
-      if (end > start && bytes > maxBytes) break;
+      const batch = this.#batches[end] as Batch;
+      bytes += batch.bytes.length;
+      if (batch.firstIndex > through || (end > start && bytes > maxBytes)) break;
     }
     return this.#batches.slice(start, end) as Batch[];
   }

@@ -72,6 +72,7 @@ export class Transfer {
     // The chosen learner may be reading the log from the scribes, which give it only committed entries. It needs the
     // whole log to take over, so from now on the leader sends it the entries directly.
     this.#followers.feed(key);
+    this.#followers.hurry(key);
     this.advance();
   }
 

@@ -21,6 +21,7 @@ import { assert } from '../../core/assert.ts';
 import type { Anomaly, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
 import type { PeerKey } from '../../core/messages.ts';
 import { commitQuorumOf } from '../../core/quorum.ts';
+import { URGENT_MILLIS } from '../../core/timing.ts';
 import {
   type Batch,
   type Index,
@@ -32,7 +33,7 @@ import {
 import { WorkerCore } from '../../core/worker/core.ts';
 import type { Links } from '../../net/links/links.ts';
 import { encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
-import { Applier, type ApplyTarget, type LiveState, type Reader } from './apply/applier.ts';
+import { Applier, type ApplyTarget, BARRIER, type LiveState, type Reader } from './apply/applier.ts';
 import { CommitTally } from './apply/commit-tally.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
 import { WaitingReads } from './apply/waiting-reads.ts';
@@ -111,6 +112,8 @@ export interface DriverObserver {
   stopped?(gone: () => ScriptoriumError): void;
 }
 
+const NOBODY: Reader = { resolve() {}, reject() {} };
+
 const BATCH_HOOKS = ['committed', 'verify', 'applied'] as const;
 type BatchHook = (typeof BATCH_HOOKS)[number];
 
@@ -165,6 +168,9 @@ export class WorkerDriver {
    * full waits for more proposals.
    */
   #proposing = false;
+  /** How many queries wait at a service for the state to change, and when this worker last asked for a read index. */
+  #waitingQueries = 0;
+  #askedAt = Number.NEGATIVE_INFINITY;
   #cancelWait: (() => void) | null = null;
   #stopped = false;
 
@@ -353,7 +359,25 @@ export class WorkerDriver {
       return;
     }
     const request = this.#reads.add(query, timeoutMillis, reader);
-    if (request !== null) this.step({ kind: 'read', request });
+    if (request === null) return;
+    this.#askedAt = this.#clock.now();
+    this.step({ kind: 'read', request });
+  }
+
+  /** Notes that somebody waits at this worker until `answer` settles. The leader then sends each batch at once. */
+  waitsFor(answer: Promise<unknown>): void {
+    this.#waitingQueries++;
+    answer.then(this.#waitEnded, this.#waitEnded);
+  }
+
+  readonly #waitEnded = (): void => {
+    this.#waitingQueries--;
+  };
+
+  /** A learner stays urgent by asking for a read index (core/worker/followers.ts). An idle log needs no such request. */
+  #stayUrgent(now: number): void {
+    if (this.#waitingQueries > 0 && this.#core.role === 'learner' && now - this.#askedAt >= URGENT_MILLIS / 2)
+      this.read(BARRIER, URGENT_MILLIS, NOBODY);
   }
 
   /** Returns the term, first index and timestamp for the next batch that this leader appends. */
@@ -450,6 +474,7 @@ export class WorkerDriver {
     assert(this.#committedIndex === this.#core.commit, 'the driver gets every batch that the core has committed');
     for (const hook of this.#batchHooks.committed) hook(batches);
     this.applier.push(batches);
+    this.#stayUrgent(now);
   }
 
   #applied(batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void {

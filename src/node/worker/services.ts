@@ -180,7 +180,9 @@ export class Services {
     const caller: Caller = { timeoutMillis, signal };
     for (const service of this.#running) {
       const answer = service.read(query, caller);
-      if (answer !== null) return answer;
+      if (answer === null) continue;
+      this.#worker.driver.waitsFor(answer);
+      return answer;
     }
     return null;
   }

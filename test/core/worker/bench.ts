@@ -30,6 +30,7 @@ export const WORKER_OPTIONS: WorkerOptions = {
   maxInflightBytes: 1 << 20,
   firstInflightBytes: 1 << 20,
   maxAppendBytes: 1 << 20,
+  gatherMillis: 0,
   maxFedLearners: 64,
   quietLogBytes: 0,
   maxUnappliedBytes: 1 << 20,

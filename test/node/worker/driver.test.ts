@@ -52,6 +52,7 @@ class Driven {
         electionTimeoutMaxMillis: TIMEOUT_MILLIS.max,
         clockDrift: 0.05,
         maxInflightMessages: 8,
+        gatherMillis: 0,
         maxFedLearners: 4,
         quietLogBytes: 0,
       },
