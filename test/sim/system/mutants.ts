@@ -9,6 +9,7 @@ import { CONTRACT_MUTANTS } from './contract-scenario.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { FLEET_MUTANTS } from './fleet-mutants.ts';
 import { FROZEN_MUTANTS } from './frozen-scenario.ts';
+import { GATHERING_MUTANTS } from './gathering-scenario.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { HOLD_MUTANTS } from './hold-scenarios.ts';
 import { NODE_MUTANTS } from './node-mutants.ts';
@@ -50,6 +51,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...TYPED_DEPLOY_MUTANTS,
   ...START_MUTANTS,
   ...HOLD_MUTANTS,
+  ...GATHERING_MUTANTS,
   ...CONTRACT_MUTANTS,
   ...FROZEN_MUTANTS,
   ...SMALL_STATE_MUTANTS,

@@ -18,6 +18,7 @@ import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { fleetAct, fleetLife } from './fleet-scenarios.ts';
 import { frozenSnapshots } from './frozen-scenario.ts';
+import { gatheredLog } from './gathering-scenario.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { heldLogs, placedShard } from './hold-scenarios.ts';
@@ -578,6 +579,7 @@ export const SCENARIOS = {
   slowCopiers,
   heldLogs,
   logContract,
+  gatheredLog,
   placedShard,
   frozenSnapshots,
   busySmallState,
