@@ -1,11 +1,14 @@
 /** `ReplicatedLog`, the shortest way to a log that survives the loss of a host. It is a node and one of its named logs. */
 
 import type { NamedLog } from '../apps/logs/client/named-log.ts';
-import { NAMED_LOGS } from '../apps/logs/module.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { checkArgument, OBJECT, SIGNAL } from '../base/options.ts';
+import { lazily, retry } from '../base/shortage.ts';
 import type { EmbeddedNode } from './node.ts';
 import { type NodeOptions, startNode } from './start-node.ts';
+
+/** The main entry point loads no application until one is used. */
+const importNamedLogs = lazily(() => import('../apps/logs/module.ts'));
 
 /** The name under which `node.logs`, a `Client` and the command line find the log. */
 const LOG_NAME = 'main';
@@ -53,6 +56,7 @@ export const ReplicatedLog = {
           'BAD_OPTION',
           `a replicated log has no option \`${name}\`; use \`startNode\` for that`,
         );
+    const { NAMED_LOGS } = await retry(importNamedLogs);
     const node = await startNode({ ...nodeOptions, machine: NAMED_LOGS });
     try {
       await node.ready(signal === undefined ? {} : { signal });
