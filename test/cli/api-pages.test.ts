@@ -33,14 +33,14 @@ declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortS
 const GIVEN_TYPED = `
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import { buildMachine, Client, committedCommands, type EmbeddedNode, startNode } from 'scriptorium';
+import { buildMachine, Client, committedCommands, type EmbeddedNode, ReplicatedLog, startNode } from 'scriptorium';
 import { callsIn, defineMachine, deliveriesOf, isRefusal, machineClient, readState, Refusal } from 'scriptorium/machine';
 import { checkMachine, type TestCluster, testCluster, testMachine, testMachines } from 'scriptorium/testing';
 import { z } from 'zod';
 import seats, { default as machine, default as version2 } from './seats.js';
 declare const client: Client, node: EmbeddedNode<typeof seats>, exportOrders: (options: object) => Promise<void>;
 declare const registry: import('scriptorium').MetricsRegistry, isOperator: () => boolean;
-declare const startNewConsumer: () => void;
+declare const startNewConsumer: () => void, log: ReplicatedLog;
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
 
