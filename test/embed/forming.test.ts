@@ -39,7 +39,8 @@ test('two of three nodes that are forming a cluster', async (context) => {
     await Promise.all([a.stop(), b.stop()]);
     await assert.rejects(a.started, { code: 'CLOSED' });
     await isRefused('127.0.0.1');
-    await turn();
+    // The timer of a connection ends at its event `close`, and the hook hears of that one turn later.
+    for (let turns = 0; turns < 3; turns++) await turn();
     assert.equal(timers.size, 0);
   });
 });
