@@ -131,30 +131,33 @@ test("the guide's store and the contract of a log survive kill -9 of each of thr
   const logs = new NamedLogs(client, { deadlineMillis: LONG_MILLIS });
   const model = new Model(new Random(rotation.seed));
 
-  /** Kills the writer and makes the next host the writer. The killed host is away for longer than one snapshot. */
-  async function replaceWriter(losesDisk: boolean): Promise<void> {
-    const killed = load.writer;
-    await load.more();
-    await killed.application.end('SIGKILL');
-    if (losesDisk) rmSync(join(killed.directory, 'data'), { recursive: true });
-    load.writer = hosts[(hosts.indexOf(killed) + 1) % hosts.length]!;
-    await load.writer.application.answer('POST');
-    await load.more();
-    killed.application.start();
-    await load.verify(killed);
-    assert.equal(await killed.ask('PUT', 0, '0'), undefined, 'only the writer may write');
-  }
-
-  // The leader is one of the three, and changes only when it is killed. So it is killed at least once.
-  for (const losesDisk of [false, false, false, true]) {
+  /** Makes the model's calls for as long as `fault` runs. */
+  async function underModel(fault: () => Promise<void>): Promise<void> {
     let isDone = false;
     const exercise = async (): Promise<void> => {
       while (!isDone) await model.exercise(logs.log('contract'), 10);
     };
-    const replaced = replaceWriter(losesDisk).finally(() => {
+    const ended = (): void => {
       isDone = true;
+    };
+    await Promise.all([exercise(), fault().finally(ended)]);
+  }
+
+  // Each round kills the writer, and makes the next host the writer. The leader is one of the three, and changes only when
+  // it is killed. So it is killed at least once. A killed host is away for longer than one snapshot.
+  await load.more();
+  for (const losesDisk of [false, false, false, true]) {
+    const killed = load.writer;
+    await underModel(async () => {
+      await killed.application.end('SIGKILL');
+      if (losesDisk) rmSync(join(killed.directory, 'data'), { recursive: true });
+      load.writer = hosts[(hosts.indexOf(killed) + 1) % hosts.length]!;
+      await load.writer.application.answer('POST');
     });
-    await Promise.all([exercise(), replaced]);
+    await load.more();
+    killed.application.start();
+    await underModel(() => load.verify(killed));
+    assert.equal(await killed.ask('PUT', 0, '0'), undefined, 'only the writer may write');
   }
   await load.stop();
   for (const host of hosts) await load.verify(host);

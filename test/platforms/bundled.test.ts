@@ -40,5 +40,5 @@ test('a bundle that keeps all exports of the package can be loaded', async () =>
 
 test('a bundled journal fails with the advice to mark the package as external', async () => {
   const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), temporaryDirectory());
-  assert.match(said, /^NOT_BUILT .* `scriptorium` is external$/);
+  assert.match(said, /^NOT_BUILT .* `scriptorium` is external, or `scriptorium-journal`$/);
 });
