@@ -73,13 +73,13 @@ test('after a restore', async (context) => {
     const { value } = await local.logs.follow({ after: [lost], onGap }).next();
     assert.deepEqual([value?.index, onGap.mock.callCount()], [4, 1]);
   });
-  await context.test('a read refuses an invalid `after`', async () => {
+  await context.test('a read refuses an invalid `after`', () => {
     for (const options of [
       { after: kept, from: 3 },
       { after: { ...kept, log: 't' } },
       { after: { ...kept, logId: 0 } },
     ])
-      await assert.rejects(log.read(options).next(), { code: 'BAD_OPTION' });
+      assert.throws(() => log.read(options), { code: 'BAD_OPTION' });
   });
 });
 

@@ -194,7 +194,7 @@ describe('a delivery', () => {
 
   test('holds the events that it has yet to run against a trim', async (t) => {
     const shards = new Shards(t);
-    const trim = () => shards.senders[0]!.operate({ kind: OPERATION.truncatePrefix, log: 'held', fence: 0, upTo: 9 });
+    const trim = () => shards.senders[0]!.operate({ kind: OPERATION.truncatePrefix, log: 'held', fence: 0, upTo: 2 });
     const untilHeldAt = (index: number) =>
       until(`the hold at ${index}`, async () => {
         shards.nowMillis += 1000;
@@ -447,7 +447,7 @@ describe('the runtime', () => {
     const operations: Operation[] = [
       { kind: OPERATION.setCursor, ...log, cursor: { name: 'seats:held:index', position: 9 } },
       { kind: OPERATION.delete, ...log },
-      { kind: OPERATION.truncatePrefix, ...log, upTo: 1 },
+      { kind: OPERATION.truncatePrefix, ...log, upTo: 0 },
     ];
     const statuses = operations.map((operation) => running.operate(operation));
     assert.deepEqual(statuses, [STATUS.owned, STATUS.owned, STATUS.done]);

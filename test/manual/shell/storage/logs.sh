@@ -1,5 +1,10 @@
 # an operator can read and trim named logs, retry dead letters, and give out tokens
 # Needs: curl
+node --input-type=module -e "import { DurableLog } from 'scriptorium/journal';
+  await (await DurableLog.open({ directory: 'data/stock', create: true })).close();"
+block operating/corrupt-data 'data/stock'
+rm -r data/stock
+
 export PEERS=a:7101
 start a block operating/peers '--address'
 healthy
