@@ -149,7 +149,7 @@ function markedCommand(index: number): Uint8Array {
 function holdCommand(index: number): Uint8Array {
   const log = 'held';
   const position = index === HOLD_STEPS[0] ? 1 : 3;
-  const trim = { kind: OPERATION.truncatePrefix, log, fence: 0, upTo: 5 };
+  const trim = { kind: OPERATION.truncatePrefix, log, fence: 0, upTo: position + 2 };
   const records = [...'abc'].map((letter) => Buffer.from(letter));
   const operations: Operation[] = [
     { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records },
