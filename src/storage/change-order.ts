@@ -93,13 +93,31 @@ export class ChangeQueue {
 }
 
 /**
- * The one kind of refusal that does not stop a change, if the change is the first of its log in its tick. Such a change
- * is not part of the burst that was refused.
- * - `index-taken`, for an append with `at`. Otherwise the loser of a race would make the winner's next append fail.
- * - `shortage`, for a truncation. Otherwise writers that keep retrying could block the way out of a full disk.
+ * Appends with `at` that are called one behind the other in one tick, each with the index that follows from the append
+ * before it. If a rival has taken the first index, the second could happen to be right. So an append fails if an earlier
+ * append of its chain was refused. An append with `at` that continues no other append begins a new chain.
  */
-export type Exemption = 'index-taken' | 'shortage' | null;
+export interface Chain {
+  readonly fence: number;
+  /** The `at` that continues the chain. */
+  nextIndex: number;
+  /** The error for the rest of the chain, once one of its appends has asked for a wrong index. */
+  laterError: ScriptoriumError | null;
+}
 
+/**
+ * Names the one kind of refusal that does not stop a change.
+ * - An append with `at` has its `Chain` here. The INDEX_TAKEN of another chain does not stop the append. Otherwise the
+ *   loser of a race would make the winner fail.
+ * - A truncation has `shortage`, if it is the first change of its log in its tick, and so no part of the burst that was
+ *   refused. Otherwise writers that keep retrying could block the way out of a full disk.
+ */
+export type Exemption = Chain | 'shortage' | null;
+
+/** True for INDEX_TAKEN, and for the error of a change behind it. */
+const isLostRace = (error: unknown): boolean =>
+  isScriptoriumError(error) &&
+  (error.code === 'INDEX_TAKEN' || (error.code === 'EARLIER_FAILED' && isLostRace(error.cause)));
 const isShortage = ({ code }: ScriptoriumError): boolean => code === 'NO_SPACE' || code === 'RESOURCE_EXHAUSTED';
 
 /** A refusal that has not been reported yet, and the calls that fail with it, in order. */
@@ -117,6 +135,8 @@ export class ChangeOrder {
   #stop: Stop | null = null;
   /** The tick of the newest call. */
   #tick = -1;
+  /** The chain of the newest call, if that call is an append with `at`. */
+  #chain: Chain | null = null;
 
   constructor(queue: ChangeQueue, commit: TickCommit) {
     this.#queue = queue;
@@ -129,11 +149,23 @@ export class ChangeOrder {
   }
 
   /** Call this first for each change. Returns the exemption that the change really has. Throws CLOSED. */
-  enter(exemption: Exemption): Exemption {
+  enter(exemption: 'shortage' | null): Exemption {
     if (this.#queue.isClosed) throw this.#commit.refusal ?? closed();
     const previous = this.#tick;
     this.#tick = this.#queue.ticks.current();
+    this.#chain = null;
     return previous === this.#tick ? null : exemption;
+  }
+
+  /** Takes the place of `enter` for an append of `count` entries that has the option `at`. */
+  enterChain(at: number, count: number, fence: number): Chain {
+    const chain = this.#chain;
+    const previous = this.#tick;
+    this.enter(null);
+    const isLinked = previous === this.#tick && chain?.nextIndex === at && chain.fence === fence;
+    this.#chain = isLinked ? chain : { fence, nextIndex: at, laterError: null };
+    this.#chain.nextIndex += count;
+    return this.#chain;
   }
 
   /** True if the change must be passed to `wait`. A change that is bound to fail does not wait. */
@@ -161,11 +193,30 @@ export class ChangeOrder {
     throw stop.laterError;
   }
 
+  /** Throws unless an append of `chain` may be made at the index `at`. Takes the place of `check` for such an append. */
+  checkIndex(chain: Chain, at: number, nextIndex: number): void {
+    // An index that is too high may be the result of an earlier refusal, which is then the reason to report.
+    if (at >= nextIndex) {
+      this.check(chain);
+      if (chain.laterError !== null) throw chain.laterError;
+    }
+    if (at === nextIndex) return;
+    const taken = new ScriptoriumError('INDEX_TAKEN', `the next entry gets index ${nextIndex}, not ${at}`, {
+      nextIndex,
+    });
+    chain.laterError ??= behind(taken);
+    throw taken;
+  }
+
   /**
    * Makes a change that is not an append. `prepare` runs now: it validates and copies the arguments, and returns the
    * function that makes the change at its turn. `bytes` is the room that the change waits for.
    */
-  change<Result>(exemption: Exemption, prepare: () => () => Promise<Result> | Result, bytes = 0): Promise<Result> {
+  change<Result>(
+    exemption: 'shortage' | null,
+    prepare: () => () => Promise<Result> | Result,
+    bytes = 0,
+  ): Promise<Result> {
     return new Promise((resolve) => {
       try {
         const granted = this.enter(exemption);
@@ -203,7 +254,7 @@ export class ChangeOrder {
 
   /** Refuses a change that was just called. Earlier changes that still wait for room are not affected. */
   refuseInTurn(fail: Fail, error: unknown): void {
-    if (this.#stop === null) this.#queue.inTurn(0, () => this.refuse(fail, error));
+    if (this.#stopFor(error) === null) this.#queue.inTurn(0, () => this.refuse(fail, error));
     else this.refuse(fail, error);
   }
 
@@ -214,8 +265,9 @@ export class ChangeOrder {
       fail(rejected(error));
       return;
     }
-    if (this.#stop !== null) {
-      this.#stop.calls.push({ fail, error });
+    const earlier = this.#stopFor(error);
+    if (earlier !== null) {
+      earlier.calls.push({ fail, error });
       return;
     }
     const stop: Stop = { cause: error, calls: [{ fail, error }], laterError: null };
@@ -226,11 +278,16 @@ export class ChangeOrder {
     });
   }
 
+  /** Returns the stop with which a further refusal is reported, or null if that refusal must stop more changes. */
+  #stopFor(error: unknown): Stop | null {
+    return isLostRace(this.#stop?.cause) && !isLostRace(error) ? null : this.#stop;
+  }
+
   #stops(exemption: Exemption): boolean {
     if (this.#stop === null) return false;
     const { cause } = this.#stop;
     if (exemption === null || !isScriptoriumError(cause)) return true;
-    return exemption === 'shortage' ? !isShortage(cause) : cause.code !== 'INDEX_TAKEN';
+    return exemption === 'shortage' ? !isShortage(cause) : !isLostRace(cause);
   }
 }
 

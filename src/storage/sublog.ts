@@ -14,7 +14,7 @@ import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/envelope.ts';
-import { ChangeOrder, type ChangeQueue, closed, type Exemption } from './change-order.ts';
+import { type Chain, ChangeOrder, type ChangeQueue, closed } from './change-order.ts';
 import type { Journal } from './journal.ts';
 import {
   abortedAppend,
@@ -173,8 +173,9 @@ export interface SharedParts {
  *
  * A log never has a hole. If an append, `setValue` or a truncation is refused, then so is every later one of this log
  * that is called before the refused call has rejected. Those calls reject with EARLIER_FAILED, or with NO_SPACE if the
- * disk is full. Two kinds of call are judged on their own if no other change of this log precedes them in their tick:
- * an append with `at` behind an INDEX_TAKEN, and a truncation behind a NO_SPACE.
+ * disk is full. Two kinds of call are judged on their own:
+ * - an append with `at` behind an INDEX_TAKEN, unless it continues a refused append of the same tick;
+ * - a truncation behind a NO_SPACE, unless another change of this log precedes it in its tick.
  */
 export class Sublog extends LogReader implements Log {
   readonly #log: LogState;
@@ -576,12 +577,13 @@ export class Sublog extends LogReader implements Log {
 
   /** Stages a validated append, or makes it wait for room. Throws if it is refused. */
   #append(entries: Entries, count: number, bytes: number, conditions: Conditions | undefined, resolve: Resolve): void {
-    const exemption = this.#order.enter(conditions?.at === undefined ? null : 'index-taken');
+    let chain: Chain | null = null;
+    if (conditions?.at === undefined) this.#order.enter(null);
+    else chain = this.#order.enterChain(conditions.at, count, conditions.fence);
     checkNotAborted(conditions?.signal);
-    if (this.#order.mustWait(bytes, exemption))
-      this.#stageLater(copied(entries), count, bytes, conditions, exemption, resolve);
+    if (this.#order.mustWait(bytes, chain)) this.#stageLater(copied(entries), count, bytes, conditions, chain, resolve);
     else {
-      this.#admit(count, conditions, exemption);
+      this.#admit(count, conditions, chain);
       const settle = conditions?.signal === undefined ? resolve : orAborted(resolve, conditions.signal);
       this.#commit.append(this.#appender, entries, count, settle, conditions?.attached);
     }
@@ -592,26 +594,23 @@ export class Sublog extends LogReader implements Log {
     count: number,
     bytes: number,
     conditions: Conditions | undefined,
-    exemption: Exemption,
+    chain: Chain | null,
     resolve: Resolve,
   ): void {
     const settle = conditions?.signal === undefined ? resolve : orAborted(resolve, conditions.signal);
     this.#order.wait(bytes, settle, () => {
-      this.#admit(count, conditions, exemption);
+      this.#admit(count, conditions, chain);
       this.#commit.append(this.#appender, entries, count, settle, conditions?.attached);
     });
   }
 
   /** Throws unless an append whose turn has come may be staged. */
-  #admit(count: number, conditions: Conditions | undefined, exemption: Exemption): void {
+  #admit(count: number, conditions: Conditions | undefined, chain: Chain | null): void {
     this.#checkFence(conditions?.fence ?? 0);
     if (conditions?.attached !== undefined) this.#commit.submit();
     const { nextIndex } = this.#appender;
-    const at = conditions?.at ?? nextIndex;
-    // An index that is too high may be the result of an earlier refusal, which is then the reason to report.
-    if (at >= nextIndex) this.#order.check(exemption);
-    if (at !== nextIndex)
-      throw new ScriptoriumError('INDEX_TAKEN', `the next entry gets index ${nextIndex}, not ${at}`, { nextIndex });
+    if (chain === null) this.#order.check(null);
+    else this.#order.checkIndex(chain, conditions!.at!, nextIndex);
     // A log can run out of indexes, because the option `skipAhead` can move it to any index.
     if (nextIndex + count > Number.MAX_SAFE_INTEGER)
       throw new ScriptoriumError('TOO_LARGE', 'an entry would get an index above 2^53 - 2; use another log');

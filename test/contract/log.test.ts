@@ -36,6 +36,10 @@ const KINDS: Readonly<Record<string, (context: TestContext) => () => Promise<Log
 
 const state = (index: number, text = 'state') => ({ index, pieces: [Buffer.from(text)] });
 
+/** The result of each call, or the code of its error. */
+const outcomes = async (calls: readonly Promise<unknown>[]): Promise<unknown[]> =>
+  (await Promise.allSettled(calls)).map((call) => (call.status === 'fulfilled' ? call.value : call.reason.code));
+
 for (const [kind, prepare] of Object.entries(KINDS))
   describe(kind, () => {
     const open = (context: TestContext): Promise<Log> => prepare(context)();
@@ -144,6 +148,23 @@ for (const [kind, prepare] of Object.entries(KINDS))
       const refused = assert.rejects(log.append(Buffer.of(), { at: 9 }), { code: 'INDEX_TAKEN' });
       assert.equal(await log.append(Buffer.of(), { fence: await log.acquire() }), 1);
       await refused;
+    });
+
+    test('judges an append with `at` behind a lost race on its own, unless it continues the loser', async (context) => {
+      const log = await open(context);
+      await log.append(Buffer.from('rival'));
+      const calls = [1, 2, 9, 2, 3].map((at) => log.append(Buffer.from('mine'), { at }));
+      assert.deepEqual(await outcomes(calls), ['INDEX_TAKEN', 'EARLIER_FAILED', 'INDEX_TAKEN', 2, 3]);
+    });
+
+    test('fails an append with `at` behind a mistake, even if a lost race comes before both', async (context) => {
+      const log = await open(context);
+      const calls = [
+        log.append(Buffer.from('loser'), { at: 9 }),
+        log.append('text' as never),
+        log.append(Buffer.from('commit'), { at: 1 }),
+      ];
+      assert.deepEqual(await outcomes(calls), ['INDEX_TAKEN', 'BAD_OPTION', 'EARLIER_FAILED']);
     });
 
     test('reads large entries in reverse behind many small ones', async (context) => {

@@ -51,7 +51,16 @@ export class Model {
   /** Makes `count` random calls or bursts of calls. `log` must have had no other calls than those of this model. */
   async exercise(log: Log, count: number): Promise<void> {
     const often = [this.#burst, this.#burst, this.#burst, this.#read, this.#read, this.#get];
-    const steps = [...often, ...often, this.#follow, this.#truncate, this.#saveSnapshot, this.acquire, this.#race];
+    const steps = [
+      ...often,
+      ...often,
+      this.#follow,
+      this.#truncate,
+      this.#saveSnapshot,
+      this.acquire,
+      this.#race,
+      this.#guess,
+    ];
     for (let step = 0; step < count; step++) await this.#random.pick(steps).call(this, log);
     await this.verify(log);
   }
@@ -160,6 +169,26 @@ export class Model {
     this.#entries.push(...winner.texts);
     const taken = ['INDEX_TAKEN', this.#lastIndex + 1];
     expect('a race', await Promise.all([winner.outcome, lose(), lose()]), [at, taken, taken]);
+  }
+
+  /** Writers guess the next index in one tick. Only an append that continues a refused append depends on that append. */
+  async #guess(log: Log): Promise<void> {
+    const random = this.#random;
+    const outcomes: Promise<number | string>[] = [];
+    const expected: (number | string)[] = [];
+    /** The index that follows from the previous append, if that append is refused. */
+    let behindRefused = 0;
+    for (let left = random.integer(2, 10); left > 0; left--) {
+      const nextIndex = this.#lastIndex + 1;
+      const at = Math.max(1, random.pick([behindRefused, nextIndex, nextIndex + random.integer(-2, 3)]));
+      const { outcome, texts } = this.#append(log, { fence: this.#fence, at });
+      outcomes.push(outcome);
+      if (at === behindRefused && at >= nextIndex) expected.push('EARLIER_FAILED');
+      else expected.push(at === nextIndex ? at : 'INDEX_TAKEN');
+      if (expected.at(-1) === at) this.#entries.push(...texts);
+      behindRefused = expected.at(-1) === at ? 0 : at + texts.length;
+    }
+    expect('guessed indexes', await Promise.all(outcomes), expected);
   }
 
   async #get(log: Log): Promise<void> {

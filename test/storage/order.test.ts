@@ -86,7 +86,7 @@ const REFUSALS: Record<string, readonly [string, (log: DurableLog) => Promise<un
   'a value that is too large': ['TOO_LARGE', (log) => log.append(bytes('x'), { value: LARGE })],
   'a bad argument': ['BAD_OPTION', (log) => log.appendBatch([])],
   'a bad option': ['BAD_OPTION', (log) => log.appendEncoded(bytes('\x01\0\0\0x'), { at: -1 })],
-  'a wrong index': ['INDEX_TAKEN', (log) => log.append(bytes('x'), { at: 1 })],
+  'a wrong index': ['INDEX_TAKEN', (log) => log.append(bytes('x'), { at: 2 })],
   'an aborted signal': ['DEADLINE_BEFORE_SEND', (log) => log.append(bytes('x'), { signal: AbortSignal.abort() })],
   'a refused setValue': ['TOO_LARGE', (log) => log.setValue(LARGE)],
   'a refused truncation': ['BEYOND_TAIL', (log) => log.truncateSuffix(9)],
@@ -144,6 +144,26 @@ test("the loser of a race for an index does not make the winner's next append fa
   await using log = await open();
   const winner = log.append(bytes('a'), { at: 1 }).then(() => log.append(bytes('b'), { at: 2 }));
   assert.deepEqual(await outcomes([winner, log.append(bytes('x'), { at: 1 })]), [2, 'INDEX_TAKEN']);
+});
+
+test('appends with `at` that wait for room are judged as if they had not waited', async () => {
+  await using log = await open();
+  await log.append(bytes('r'));
+  const append = (at: number): Promise<number> => log.append(LARGE, { at });
+  // The first refusal is reported while the appends behind it still wait.
+  const calls = [append(9), fill(log).then(() => 'filled'), append(1), fill(log).then(() => 'filled'), append(2)];
+  calls.push(append(2), log.append(TOO_LARGE), append(3));
+  const expected = [
+    'INDEX_TAKEN',
+    'filled',
+    'INDEX_TAKEN',
+    'filled',
+    'EARLIER_FAILED',
+    2,
+    'TOO_LARGE',
+    'EARLIER_FAILED',
+  ];
+  assert.deepEqual(await outcomes(calls), expected);
 });
 
 test('a disk that is full for one append', async (context) => {
