@@ -195,8 +195,8 @@ export interface Log extends ReadableLog {
    * Drops the entries up to and including `index`. Resolves with how many of them stay for now, because a consumer
    * group or a cursor of a replicated log has yet to read them. Without such readers that is 0.
    * @example await log.truncatePrefix(100);
-   * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if that would leave a gap after a snapshot that is
-   * not empty; FENCED, EARLIER_FAILED.
+   * @throws BEYOND_TAIL if no earlier append has reached `index`; BAD_OPTION if that would leave a gap after a snapshot
+   * that is not empty; FENCED, EARLIER_FAILED.
    */
   truncatePrefix(index: number, options?: LogChangeOptions): Promise<number>;
 

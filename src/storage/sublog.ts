@@ -373,20 +373,20 @@ export class Sublog extends LogReader implements Log {
 
   /**
    * Drops the entries up to and including `index`, and resolves with 0 when that is durable. This works on a full disk
-   * too. The disk space comes back in the background, in whole segment files.
+   * too. The disk space comes back in the background, in whole segment files. The appends of the entries need not have
+   * resolved yet.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
-   * @throws BEYOND_TAIL if `index` is above `lastIndex`, unless `skipAhead` is set; BAD_OPTION if it would leave a gap
-   * after a snapshot that is not empty; FENCED, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, CLOSED.
+   * @throws BEYOND_TAIL if no earlier append has reached `index`, unless `skipAhead` is set; BAD_OPTION if it would
+   * leave a gap after a snapshot that is not empty; FENCED, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED,
+   * CLOSED.
    */
   truncatePrefix(index: number, options: SkipOptions = {}): Promise<number> {
     return this.#order.change('shortage', () => {
       checkArgument('index', index, LAST_DROPPED);
       checkSkipOptions(options);
       const { skipAhead = false, fence = 0 } = options;
-      const { lastIndex } = this;
       return () => {
         this.#checkFence(fence);
-        if (index > lastIndex && !skipAhead) throw beyondTail(index, lastIndex);
         return this.#truncatePrefix(index, skipAhead)?.then(() => 0) ?? 0;
       };
     });
@@ -394,7 +394,9 @@ export class Sublog extends LogReader implements Log {
 
   #truncatePrefix(index: number, skipAhead: boolean): Promise<void> | undefined {
     const log = this.#log;
-    if (index > log.lastIndex && !skipAhead) throw beyondTail(index, log.lastIndex); // An earlier call has cut the log.
+    // The last entries may not be durable yet. The journal keeps the order, so no crash keeps this change without them.
+    const lastIndex = this.#appender.nextIndex - 1;
+    if (index > lastIndex && !skipAhead) throw beyondTail(index, lastIndex);
     if (index < this.#durableFirstIndex) return undefined;
     // An empty snapshot holds no state that the dropped entries could be missing from.
     if (index >= log.firstIndex && (log.hidden.snapshot?.bytes ?? 0) > 0) throw neededBySnapshot(log.firstIndex);

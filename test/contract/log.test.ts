@@ -167,6 +167,21 @@ for (const [kind, prepare] of Object.entries(KINDS))
       assert.deepEqual(await outcomes(calls), ['INDEX_TAKEN', 'BAD_OPTION', 'EARLIER_FAILED']);
     });
 
+    test('drops entries whose appends are still pending, and no entry of a later append', async (context) => {
+      const reopen = prepare(context);
+      const log = await reopen();
+      const append = (text: string): Promise<number> => log.append(Buffer.from(text));
+      const calls = [append('one'), append('two'), log.truncatePrefix(1), append('three'), log.truncatePrefix(2)];
+      calls.push(log.truncatePrefix(4), append('four'));
+      assert.deepEqual(await outcomes(calls), [1, 2, 0, 3, 0, 'BEYOND_TAIL', 'EARLIER_FAILED']);
+      const expectOnlyThird = async (each: Log): Promise<void> => {
+        const { firstIndex, lastIndex } = await each.status();
+        assert.deepEqual([firstIndex, lastIndex, `${await each.get(3)}`], [3, 3, 'three']);
+      };
+      await expectOnlyThird(log);
+      await expectOnlyThird(await reopen());
+    });
+
     test('reads large entries in reverse behind many small ones', async (context) => {
       const log = await open(context);
       const sizes = [...Array(20).fill(2 ** 20), ...Array(200).fill(10)];
