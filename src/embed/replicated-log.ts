@@ -25,8 +25,9 @@ export interface ReplicatedLog extends NamedLog, AsyncDisposable {
   /** The node, for its events, its health, its members and further logs (`node.logs`). */
   readonly node: EmbeddedNode;
   /**
-   * Waits for the earlier appends and truncations, ends all iterations of `follow`, and stops the node. A snapshot or an
-   * import that is not finished may fail with CLOSED.
+   * Refuses further calls with CLOSED, and ends all iterations of `follow`. Then waits for the earlier appends and
+   * truncations, and stops the node. A snapshot or an import that is not finished may fail with CLOSED. To let running
+   * handlers finish their calls of this log, call `node.stop()` instead.
    * @example await log.close();
    */
   close(): Promise<void>;
@@ -64,7 +65,13 @@ export const ReplicatedLog = {
       await node.stop();
       throw error;
     }
-    const close = (): Promise<void> => node.stop();
-    return Object.assign(node.logs.log(LOG_NAME), { node, close, [Symbol.asyncDispose]: close });
+    const log = node.logs.log(LOG_NAME);
+    const closing = new AbortController();
+    log.closeOn(closing.signal);
+    const close = (): Promise<void> => {
+      closing.abort();
+      return node.stop();
+    };
+    return Object.assign(log, { node, close, [Symbol.asyncDispose]: close });
   },
 };

@@ -16,6 +16,7 @@
 import { systemClock } from '../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { Ticks } from '../base/ticks.ts';
+import { closed } from './log.ts';
 import { rejected, type TickCommit } from './tick-commit.ts';
 
 /** Rejects the promise of a call, by resolving it with a rejected promise. See `Resolve` in tick-commit.ts. */
@@ -290,8 +291,6 @@ export class ChangeOrder {
     return exemption === 'shortage' ? !isShortage(cause) : !isLostRace(cause);
   }
 }
-
-export const closed = (): ScriptoriumError => new ScriptoriumError('CLOSED', 'the log was closed');
 
 /** Returns the error for a change behind a refused one. A full disk is the reason for both, so it keeps its code. */
 function behind(cause: unknown): ScriptoriumError {

@@ -21,7 +21,7 @@ import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
 import { retry } from '../base/shortage.ts';
 import { type BackupOptions, backUp, makeParents } from './backup.ts';
-import { ChangeQueue, closed } from './change-order.ts';
+import { ChangeQueue } from './change-order.ts';
 import { making } from './file-errors.ts';
 import { Journal } from './journal.ts';
 import {
@@ -34,6 +34,7 @@ import {
   WRITE_RULES,
 } from './journal-types.ts';
 import { JournalView } from './journal-view.ts';
+import { closed } from './log.ts';
 import { describeRange, type LostOptions, readAll, type SublogEntry, wayOutOfDamage } from './log-reader.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import type { LogSource } from './log-source.ts';
@@ -102,7 +103,7 @@ export class DurableLog extends Sublog {
     const commit = new TickCommit(() => journal, maxPendingBytes);
     const queue = new ChangeQueue(commit);
     const directory = resolve(options.directory);
-    const logs = new Logs(sourceOf(directory, () => journal, commit));
+    const logs = new Logs(sourceOf(directory, () => journal, commit, queue));
     const { onDamage = (range: DamagedRange) => warn(describeDamage(directory, range)) } = options;
     const journalOptions: JournalOptions = {
       ...rest,
@@ -227,9 +228,9 @@ export class DurableLog extends Sublog {
   }
 
   /**
-   * Waits until all earlier changes are durable, including those that wait for room. Then ends all iterations of
-   * `follow()`, unlocks the directory, and frees the log's memory, threads and file descriptors. A snapshot or a backup
-   * that is not finished fails with CLOSED.
+   * Refuses further calls with CLOSED, and waits until all earlier changes are durable, including those that wait for
+   * room. Ends all iterations of `follow()`, unlocks the directory, and frees the log's memory, threads and file
+   * descriptors. A snapshot or a backup that is not finished fails with CLOSED.
    * @example await log.close();
    * @throws JOURNAL_FAILED if a write has failed.
    */
@@ -260,7 +261,7 @@ export class DurableLog extends Sublog {
 }
 
 /** `journal` is a function, because the journal is opened later. */
-function sourceOf(directory: string, journal: () => Journal, commit: TickCommit): LogSource {
+function sourceOf(directory: string, journal: () => Journal, commit: TickCommit, queue: ChangeQueue): LogSource {
   return {
     directory,
     sublog: (sublog) => journal().sublog(sublog),
@@ -269,7 +270,7 @@ function sourceOf(directory: string, journal: () => Journal, commit: TickCommit)
     read: (sublog, fromIndex, maxBytes, memory) => journal().read(sublog, fromIndex, maxBytes, memory),
     beginPass: () => journal().beginPass(),
     readPass: (pass, maxBytes) => journal().readPass(pass, maxBytes),
-    isClosed: () => commit.refusal?.code === 'CLOSED',
+    isClosed: () => queue.isClosed && (commit.refusal?.code ?? 'CLOSED') === 'CLOSED',
     changed: (log, signal) => (commit.refusal === null ? log.readers.wait(signal) : Promise.reject(commit.refusal)),
   };
 }

@@ -14,6 +14,7 @@ import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 import { codeOf } from './file-errors.ts';
 import {
   beyondTail,
+  closed,
   type LogEntry,
   type LogFollowOptions,
   type LogReadOptions,
@@ -98,6 +99,10 @@ function explained({ source }: Logs, cause: unknown): unknown {
   return new ScriptoriumError('CORRUPT', `${cause.message}; ${wayOutOfDamage(source.directory)}`, { cause });
 }
 
+function checkOpen({ source }: Logs): void {
+  if (source.isClosed()) throw closed();
+}
+
 function reportLost(range: EntryRange, { onLost }: LostOptions): void {
   if (onLost === undefined) {
     const remedy = 'an iteration with the option `onLost` goes on behind that';
@@ -106,21 +111,21 @@ function reportLost(range: EntryRange, { onLost }: LostOptions): void {
   onLost(range);
 }
 
-/** Yields the entries `from` to `to`. If `to` is infinite, waits at the end of the log for further entries. */
+/** Yields entries in order. If `isFollowing` is set, waits at the end of the log for further entries. */
 async function* readForwards(
   logs: Logs,
   log: LogState,
-  cuts: CutWatch,
-  to: number,
-  options: FollowOptions & { from: number },
+  options: ReadOptions & FollowOptions,
+  isFollowing: boolean,
 ): Entries<Group> {
+  if (!isFollowing) checkOpen(logs);
   const { source, reads } = logs;
   const { sublog } = log;
-  const { signal } = options;
-  const isFollowing = to === Number.POSITIVE_INFINITY;
+  const { from = log.firstIndex, limit = Number.POSITIVE_INFINITY, signal } = options;
+  const cuts = new CutWatch(log);
   const isStopped = (): boolean => isFollowing && (signal?.aborted === true || source.isClosed());
-  let next = options.from;
-  let last = to;
+  let next = from;
+  let last = isFollowing ? Number.POSITIVE_INFINITY : Math.min(log.lastIndex, from + limit - 1);
   const isBeyondTail = (): boolean => next > log.lastIndex + 1 && !cuts.isBehind && !isStopped();
   if (isFollowing && isBeyondTail()) await source.refresh?.();
   if (isBeyondTail()) throw beyondTail(next, log.lastIndex);
@@ -160,16 +165,15 @@ async function* readForwards(
   }
 }
 
-/** Yields the entries from `from` down to `to`. Throws RANGE_GONE if a cut removes entry `from` during the read. */
-async function* readBackwards(
-  logs: Logs,
-  { sublog }: LogState,
-  cuts: CutWatch,
-  to: number,
-  options: LostOptions & { from: number },
-): Entries {
-  const { from } = options;
+/** Yields entries in reverse. Throws RANGE_GONE if a cut removes the newest of them during the read. */
+async function* readBackwards(logs: Logs, log: LogState, options: ReadOptions): Entries {
+  checkOpen(logs);
+  const { sublog, firstIndex, lastIndex } = log;
+  const { from: wanted = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY } = options;
+  const from = Math.min(wanted, lastIndex);
+  const to = Math.max(Math.min(wanted, firstIndex), from - limit + 1);
   if (from < to) return;
+  const cuts = new CutWatch(log);
   let next = from;
   try {
     for await (const chunk of logs.reads.chunksOf(sublog, from, to)) {
@@ -302,8 +306,10 @@ export class LogReader implements ReadableLog {
   /**
    * Resolves with `snapshot`. Unlike that property, this method also exists on a replicated log.
    * @example const coveredIndex = (await log.loadSnapshot())?.index ?? 0;
+   * @throws CLOSED.
    */
   async loadSnapshot(): Promise<LogSnapshot | null> {
+    checkOpen(this.#logs);
     return this.snapshot;
   }
 
@@ -311,8 +317,10 @@ export class LogReader implements ReadableLog {
    * Resolves with `firstIndex`, `lastIndex` and the fence. Unlike those properties, this method also exists on a
    * replicated log.
    * @example const { lastIndex } = await log.status();
+   * @throws CLOSED.
    */
   async status(): Promise<LogSummary> {
+    checkOpen(this.#logs);
     const { firstIndex, lastIndex, hidden } = this.#log;
     return { firstIndex, lastIndex, fence: hidden.fence };
   }
@@ -327,6 +335,7 @@ export class LogReader implements ReadableLog {
    */
   async get(index: number): Promise<Buffer | null> {
     checkArgument('index', index, ANY_INDEX);
+    checkOpen(this.#logs);
     const log = this.#log;
     if (index < log.firstIndex || index > log.lastIndex) return null;
     const cuts = new CutWatch(log);
@@ -343,29 +352,16 @@ export class LogReader implements ReadableLog {
   }
 
   /**
-   * Yields the entries that the log has at the time of the call, in order or in reverse. A long read stays up to 4 MiB
-   * ahead of its caller.
+   * Yields the entries that the log has at the first step of the iteration, in order or in reverse. A long read stays up
+   * to 4 MiB ahead of its caller.
    * @example for await (const { index, bytes } of log.read({ reverse: true, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an entry that was already yielded
    * (the error then has `nextIndex`); BEYOND_TAIL if `from` is above `lastIndex + 1`; CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkReadOptions(options);
-    const log = this.#log;
-    const { firstIndex, lastIndex } = log;
-    const {
-      reverse = false,
-      limit = Number.POSITIVE_INFINITY,
-      from = reverse ? Number.POSITIVE_INFINITY : firstIndex,
-    } = options;
-    const cuts = new CutWatch(log);
-    if (!reverse)
-      return flattened(
-        readForwards(this.#logs, log, cuts, Math.min(lastIndex, from + limit - 1), { ...options, from }),
-      );
-    const newest = Math.min(from, lastIndex);
-    const oldest = Math.max(Math.min(from, firstIndex), newest - limit + 1);
-    return readBackwards(this.#logs, log, cuts, oldest, { ...options, from: newest });
+    if (options.reverse === true) return readBackwards(this.#logs, this.#log, { ...options });
+    return flattened(readForwards(this.#logs, this.#log, { ...options }, false));
   }
 
   /**
@@ -378,8 +374,6 @@ export class LogReader implements ReadableLog {
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);
-    const log = this.#log;
-    const { from = log.firstIndex } = options;
-    return flattened(readForwards(this.#logs, log, new CutWatch(log), Number.POSITIVE_INFINITY, { ...options, from }));
+    return flattened(readForwards(this.#logs, this.#log, { ...options }, true));
   }
 }

@@ -125,7 +125,7 @@ export interface ReadableLog {
   get(index: number): Promise<Buffer | null>;
 
   /**
-   * Yields the entries that the log has when the read begins, in order or in reverse.
+   * Yields the entries that the log has at the first step of the iteration, in order or in reverse.
    * @example for await (const { index, bytes } of log.read({ from: 2, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if an entry that the read has yet to yield was dropped; BEYOND_TAIL if `from` is above
    * `lastIndex + 1`.
@@ -153,6 +153,9 @@ export interface ReadableLog {
  * The changes of one object take effect in the order of the calls, whether or not they are awaited. If a change is
  * refused, so are the same writer's changes behind it, until its promise has rejected. So a burst of appends never leaves
  * a hole.
+ *
+ * From the call of `close` on, a log that has this method refuses further calls with CLOSED, and ends the iterations of
+ * `follow`. The earlier appends and truncations still take effect.
  *
  * Besides the errors that are listed here, each call can fail with BAD_OPTION, with CLOSED, and with the errors of the
  * disk or the cluster, such as NO_SPACE or NO_QUORUM. The `outcome` of an error says whether a change was made.
@@ -305,6 +308,8 @@ export function checkNotAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true)
     throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended');
 }
+
+export const closed = (): ScriptoriumError => new ScriptoriumError('CLOSED', 'the log was closed');
 
 export const abortedAppend = ({ reason }: AbortSignal): ScriptoriumError =>
   new ScriptoriumError('ABORTED', 'the caller stopped waiting; the append may still become durable', { cause: reason });

@@ -14,7 +14,7 @@ import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/envelope.ts';
-import { type Chain, ChangeOrder, type ChangeQueue, closed } from './change-order.ts';
+import { type Chain, ChangeOrder, type ChangeQueue } from './change-order.ts';
 import type { Journal } from './journal.ts';
 import {
   abortedAppend,
@@ -22,6 +22,7 @@ import {
   CAPTURE,
   type CapturedState,
   checkNotAborted,
+  closed,
   FENCE,
   fenced,
   gapAfterSnapshot,

@@ -13,8 +13,10 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { Model } from './model.ts';
 
+type ClosableLog = Log & { close(): Promise<void> };
+
 /** Each of these returns a function that opens one log. A further call restarts the log. */
-const KINDS: Readonly<Record<string, (context: TestContext) => () => Promise<Log>>> = {
+const KINDS: Readonly<Record<string, (context: TestContext) => () => Promise<ClosableLog>>> = {
   'a log on one disk'(context) {
     const directory = temporaryDirectory();
     let log: DurableLog | undefined;
@@ -29,7 +31,10 @@ const KINDS: Readonly<Record<string, (context: TestContext) => () => Promise<Log
     const local = new LocalLogs();
     return async () => {
       local.restart();
-      return local.logs.log('contract');
+      const log = local.logs.log('contract');
+      const closing = new AbortController();
+      log.closeOn(closing.signal);
+      return Object.assign(log, { close: async () => closing.abort() });
     };
   },
 };
@@ -42,7 +47,7 @@ const outcomes = async (calls: readonly Promise<unknown>[]): Promise<unknown[]> 
 
 for (const [kind, prepare] of Object.entries(KINDS))
   describe(kind, () => {
-    const open = (context: TestContext): Promise<Log> => prepare(context)();
+    const open = (context: TestContext): Promise<ClosableLog> => prepare(context)();
 
     for (const seed of [1, 2, 3, rotation.seed])
       test(`behaves like the model under the random calls of seed ${seed}, and across restarts`, async (context) => {
@@ -180,6 +185,48 @@ for (const [kind, prepare] of Object.entries(KINDS))
       };
       await expectOnlyThird(log);
       await expectOnlyThird(await reopen());
+    });
+
+    test('begins a read at its first step', async (context) => {
+      const log = await open(context);
+      await log.append(Buffer.from('one'));
+      const reads = [log.read(), log.read({ reverse: true }), log.follow()];
+      await log.append(Buffer.from('two'));
+      await log.truncatePrefix(1);
+      for (const entries of reads) {
+        assert.equal((await entries.next()).value?.index, 2);
+        await entries.return();
+      }
+    });
+
+    test('refuses every call from the call of close on, and still makes the earlier changes', async (context) => {
+      const reopen = prepare(context);
+      const log = await reopen();
+      // These appends are more than either log lets be in flight.
+      const earlier = Array.from({ length: 70 }, () => log.append(Buffer.alloc(2 ** 20)));
+      earlier.push(log.truncatePrefix(69));
+      const closed = log.close();
+      const refusals = async (): Promise<void> => {
+        const changes = [log.append(Buffer.of()), log.appendBatch([Buffer.of()]), log.truncatePrefix(0), log.acquire()];
+        const reads = [log.status(), log.get(99), log.read().next(), log.read({ reverse: true }).next()];
+        const calls = [...changes, ...reads, log.drained(), log.saveSnapshot(() => state(0)), log.loadSnapshot()];
+        await Promise.all(calls.map((call) => assert.rejects(call, { code: 'CLOSED', outcome: 'not-executed' })));
+        assert.equal((await log.follow().next()).done, true);
+      };
+      await Promise.all([refusals(), closed, ...earlier]);
+      await refusals();
+      const { firstIndex, lastIndex, fence } = await (await reopen()).status();
+      assert.deepEqual([firstIndex, lastIndex, fence], [70, 70, 0]);
+    });
+
+    test('ends a follower that waits, and a follower that is suspended, when it is closed', async (context) => {
+      const log = await open(context);
+      await log.appendBatch([Buffer.from('one'), Buffer.from('two')]);
+      const waiting = log.follow({ from: 3 }).next();
+      const suspended = log.follow();
+      await suspended.next();
+      await log.close();
+      assert.deepEqual([(await waiting).done, (await suspended.next()).done], [true, true]);
     });
 
     test('reads large entries in reverse behind many small ones', async (context) => {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { silentLogger } from '../../src/base/log.ts';
 import { Client, type Log, ReplicatedLog } from '../../src/index.ts';
 import { DurableLog } from '../../src/journal.ts';
 import { NamedLogs } from '../../src/logs.ts';
@@ -176,6 +177,17 @@ test('a cluster of one keeps the contract across a restart, and closing it ends 
     });
     await assert.rejects(log.append(Buffer.of()), { code: 'CLOSED' });
   }
+});
+
+test('close keeps the earlier append, refuses a later one, and does not wait for a suspended follower', async () => {
+  const warnings: unknown[] = [];
+  const logger = { ...silentLogger, warn: (...line: unknown[]) => void warnings.push(line) };
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const log = await ReplicatedLog.open({ directory: temporaryDirectory(), address, logger });
+  await Promise.all([log.append(Buffer.from('one')), log.follow().next()]);
+  const calls = [log.append(Buffer.from('two')), log.close()];
+  await Promise.all([...calls, assert.rejects(log.append(Buffer.from('late')), { code: 'CLOSED' })]);
+  assert.doesNotMatch(JSON.stringify(warnings), /have not finished/);
 });
 
 test('open refuses a machine, and frees its port when the wait for the peers is aborted', async () => {

@@ -126,7 +126,7 @@ test('truncateSuffix fails readers that have passed the cut, and hides the cut e
   assert.deepEqual([await next(early), await next(early)], ['b', 'X']);
   assert.deepEqual(
     [await joined(reading), await joined(unstarted), text(await kept), await cut],
-    ['b', 'ab', 'b', null],
+    ['b', 'abXYZ', 'b', null],
   );
   for (const reader of [late, backwards]) await assert.rejects(reader.next(), gone);
 });

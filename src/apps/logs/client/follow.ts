@@ -3,6 +3,7 @@
  * to one read. Each page is requested only after the previous one is consumed, so a slow follower holds just one page.
  * Only a follower that catches up quickly fetches a few pages ahead (read-plan.ts).
  */
+import { onAbort } from '../../../base/abort.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
 import {
   CHANGES,
@@ -46,15 +47,18 @@ export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal
  * Yields the records of all pages one by one, until `signal` is aborted or the service stops.
  * @param pages Yields the pages. It gets a separate signal, which is also aborted when this generator ends.
  * @param toItem Turns a record into what is yielded. Its error ends the iteration.
+ * @param closed Ends the iteration too. A service that stops then does not wait for the body of the caller's loop.
  */
 export async function* recordsUntil<Record, Item>(
   service: LogService,
   signal: AbortSignal | undefined,
   pages: (signal: AbortSignal) => AsyncIterable<readonly Record[]>,
   toItem: (record: Record) => Item,
+  closed?: AbortSignal,
 ): AsyncGenerator<Item, void> {
-  if (signal?.aborted === true) return;
+  if (signal?.aborted === true || closed?.aborted === true) return;
   const own = beginLoop(service, signal);
+  const ignoreClose = onAbort(closed, own.end);
   try {
     for await (const records of pages(own.signal))
       for (const record of records) {
@@ -64,6 +68,7 @@ export async function* recordsUntil<Record, Item>(
   } catch (error) {
     if (!own.signal.aborted) throw error;
   } finally {
+    ignoreClose();
     own.end();
   }
 }

@@ -27,6 +27,7 @@ import {
   CAPTURE,
   type CapturedState,
   checkNotAborted,
+  closed,
   FENCE,
   LAST_DROPPED,
   type Log,
@@ -179,6 +180,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
   readonly name: string;
   readonly #access: Access;
   readonly #decode: Decoder<Value>;
+  /** Only a `ReplicatedLog` can be closed, and has this signal. */
+  #closed: AbortSignal | undefined;
 
   /** @internal */
   constructor(name: string, access: Access, decode: Decoder<Value>) {
@@ -196,6 +199,20 @@ export class NamedLog<Value = Uint8Array> implements Log {
           throw badOption(`a replicated log has no ${property}, because others may change it; await ${method}()`);
         },
       });
+  }
+
+  /**
+   * Makes this object refuse further calls, and end its iterations of `follow`, once `signal` is aborted.
+   * @internal
+   */
+  closeOn(signal: AbortSignal): void {
+    this.#closed = signal;
+  }
+
+  /** The way to the cluster for a new call. Throws CLOSED. */
+  get #open(): Access {
+    if (this.#closed?.aborted === true) throw closed();
+    return this.#access;
   }
 
   /**
@@ -241,7 +258,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
         throw badOption('a record must be a Uint8Array, such as Buffer.from(text), and must not be detached');
       checkNotAborted(signal);
       const append = { kind: OPERATION.append, log: this.name, at, fence, cursor, records };
-      return this.#access.changes.ask(
+      return this.#open.changes.ask(
         this.name,
         basedOn === undefined ? append : { basedOn: this.#baseOf(basedOn), ...append },
         signal,
@@ -266,8 +283,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * @throws EARLIER_FAILED if an earlier change fails meanwhile, or its error if that is about the log or the cluster.
    * A change that is fenced does not count.
    */
-  drained(): Promise<void> {
-    return this.#access.changes.drained(this.name);
+  async drained(): Promise<void> {
+    await this.#open.changes.drained(this.name);
   }
 
   #baseOf(record: RecordPlace | RecordId): RecordId {
@@ -296,13 +313,15 @@ export class NamedLog<Value = Uint8Array> implements Log {
   }
 
   #refuse(error: unknown): Promise<number> {
+    // Other objects for the same log may still be in use, and their changes must not fail behind this call.
+    if (this.#closed?.aborted === true) return Promise.reject(error);
     return this.#access.changes.refuse(this.name, error);
   }
 
   /** Makes the change that `build` returns. If `build` throws, the call is refused in its place among the changes. */
   #change(build: () => Operation): Promise<number> {
     try {
-      return this.#access.changes.ask(this.name, build());
+      return this.#open.changes.ask(this.name, build());
     } catch (error) {
       return this.#refuse(error);
     }
@@ -368,7 +387,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
   async saveSnapshot(capture: () => CapturedState, options: LogChangeOptions = {}): Promise<void> {
     checkArgument('capture', capture, CAPTURE);
     checkChangeOptions(options);
-    await this.#access.snapshots.save({ log: this.name, writerFence: options.fence ?? 0 }, capture);
+    await this.#open.snapshots.save({ log: this.name, writerFence: options.fence ?? 0 }, capture);
   }
 
   /**
@@ -376,8 +395,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * @example const coveredIndex = (await orders.loadSnapshot())?.index ?? 0;
    * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  loadSnapshot(): Promise<SavedSnapshot | null> {
-    return this.#access.snapshots.load(this.name);
+  async loadSnapshot(): Promise<SavedSnapshot | null> {
+    return await this.#open.snapshots.load(this.name);
   }
 
   /**
@@ -395,7 +414,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
     checkArgument('source', source, READABLE_LOG);
     checkImportOptions(options);
     const { fence = 0, onProgress = () => {} } = options;
-    await this.#access.snapshots.import({ log: this.name, writerFence: fence }, source, onProgress);
+    await this.#open.snapshots.import({ log: this.name, writerFence: fence }, source, onProgress);
   }
 
   /**
@@ -463,7 +482,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
     checkArgument('record', record, OBJECT);
     checkArgument('record.index', record.index, INDEX);
     checkArgument('record.logId', record.logId ?? 0, POSITION);
-    return await this.#access.traces.traceparentOf(this.name, record);
+    return await this.#open.traces.traceparentOf(this.name, record);
   }
 
   /**
@@ -472,7 +491,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async groups(): Promise<readonly string[]> {
-    return NAMES.decode(await this.#access.read(GROUP_NAMES_QUERY.encode(this.name)));
+    return NAMES.decode(await this.#open.read(GROUP_NAMES_QUERY.encode(this.name)));
   }
 
   /**
@@ -482,7 +501,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async readers(): Promise<readonly LogReader[]> {
-    return READERS.decode(await this.#access.read(READERS_QUERY.encode(this.name)));
+    return READERS.decode(await this.#open.read(READERS_QUERY.encode(this.name)));
   }
 
   /**
@@ -491,7 +510,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async status(): Promise<LogStatus> {
-    return LOG_STATUS.decode(await this.#access.read(STATUS_QUERY.encode(this.name)));
+    return LOG_STATUS.decode(await this.#open.read(STATUS_QUERY.encode(this.name)));
   }
 
   /**
@@ -512,9 +531,9 @@ export class NamedLog<Value = Uint8Array> implements Log {
   }
 
   /**
-   * Yields the records that the log had when the read began, in order or in reverse. The read is linearizable. It
-   * fetches 1 to 2 MiB at a time, and up to 7 MiB ahead while the reader is quick. Records that are dropped during the
-   * read may still be yielded: those that are fetched within the next second, or have been fetched already.
+   * Yields the records that the log has at the first step of the iteration, in order or in reverse. The read is
+   * linearizable. It fetches 1 to 2 MiB at a time, and up to 7 MiB ahead while the reader is quick. Records that are dropped
+   * during the read may still be yielded: those that are fetched within the next second, or have been fetched already.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or a restore has lost the
    * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED,
@@ -543,7 +562,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
   #pages(options: ReadOptions): AsyncGenerator<readonly LogRecord[], void> {
     checkReadOptions(options);
     const { from = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY } = options;
-    const fetchPage = this.#access.pages.forReader(this.#access.read);
+    const fetchPage = this.#access.pages.forReader((query) => this.#open.read(query));
     if (options.reverse !== true) return pagesUpToEnd(fetchPage, positionIn(this.name, options), limit);
     if ((options.after ?? options.since) !== undefined)
       throw badOption('the option `reverse` cannot be combined with `after` or `since`');
@@ -563,7 +582,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
     const { service, follows, pages } = this.#access;
     const position = positionIn(this.name, options);
     const pagesUntil = (signal: AbortSignal) => pagesOfLog(follows, pages, position, signal);
-    return recordsUntil(service, options.signal, pagesUntil, (record) => withValue(record, this.#decode));
+    return recordsUntil(service, options.signal, pagesUntil, (record) => withValue(record, this.#decode), this.#closed);
   }
 }
 
