@@ -36,7 +36,7 @@ export function cannotRead(what: string, cause: unknown): ScriptoriumError {
 }
 
 /** Returns the `code` of a system error or a ScriptoriumError, or an empty string if the error has none. */
-export const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
+export const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException | undefined)?.code ?? '';
 
 /** Resolves with the result of `work`, or with null if it fails because a file does not exist. */
 export const unlessAbsent = <T>(work: Promise<T>): Promise<T | null> =>

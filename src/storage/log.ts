@@ -217,6 +217,7 @@ export interface Log extends ReadableLog {
 }
 
 export const FENCE = integer(0);
+export const checkChangeOptions = optionsCheck<LogChangeOptions>({ fence: FENCE });
 export const LAST_DROPPED = integer(0);
 export const CAPTURE = rule(
   'a function that returns your state and its index together, as in saveSnapshot(() => ({ index, pieces }))',

@@ -21,6 +21,7 @@ import {
   beyondTail,
   CAPTURE,
   type CapturedState,
+  checkChangeOptions,
   checkNotAborted,
   closed,
   FENCE,
@@ -79,7 +80,6 @@ export interface SkipOptions extends LogChangeOptions {
   readonly skipAhead?: boolean;
 }
 
-const checkChangeOptions = optionsCheck<LogChangeOptions>({ fence: FENCE });
 const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, fence: FENCE, signal: SIGNAL, value: BYTES });
 const checkValueOptions = optionsCheck<ValueOptions>({ fence: FENCE, value: BYTES });
 const checkSkipOptions = optionsCheck<SkipOptions>({ fence: FENCE, skipAhead: BOOLEAN });

@@ -5,7 +5,7 @@
  */
 
 import { isBytes } from '../../../base/bytes.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { flattened } from '../../../base/flattened.ts';
 import {
   BOOLEAN,
@@ -23,9 +23,11 @@ import {
   TIME,
 } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
+import { codeOf } from '../../../storage/file-errors.ts';
 import {
   CAPTURE,
   type CapturedState,
+  checkChangeOptions,
   checkNotAborted,
   closed,
   FENCE,
@@ -142,7 +144,6 @@ const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITI
 const checkRetention = optionsCheck<Retention>({ maxAgeMillis: integer(1), maxBytes: integer(1) });
 const RECORD = rule('a record, or its logId and index', (value) => typeof value === 'object');
 const READABLE_LOG = rule('a log, such as a DurableLog', (value) => 'loadSnapshot' in Object(value));
-const checkChangeOptions = optionsCheck<LogChangeOptions>({ fence: FENCE });
 const checkImportOptions = optionsCheck<ImportOptions>({ fence: FENCE, onProgress: FUNCTION });
 const FENCE_RULES = { fence: FENCE, basedOn: RECORD };
 const checkFenceOptions = optionsCheck<FenceOptions>(FENCE_RULES);
@@ -525,7 +526,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
       for await (const [record] of this.#pages({ from: index, limit: 1 }))
         if (record !== undefined) return record.bytes;
     } catch (error) {
-      if (!isScriptoriumError(error) || (error.code !== 'RANGE_GONE' && error.code !== 'BEYOND_TAIL')) throw error;
+      if (!['RANGE_GONE', 'BEYOND_TAIL'].includes(codeOf(error))) throw error;
     }
     return null;
   }

@@ -28,6 +28,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { Ticks } from '../../../base/ticks.ts';
+import { codeOf } from '../../../storage/file-errors.ts';
 import { abortedAppend } from '../../../storage/log.ts';
 import { isJson } from '../format/json.ts';
 import {
@@ -458,7 +459,7 @@ class Lane {
       if (!causes.some((cause) => isAlike(cause, change))) causes.push(change);
     }
     // `drained` does not know its caller's fence. The successor of a fenced writer must not be told that it is fenced.
-    const stop = causes.find((cause) => codeOf(cause) !== 'FENCED');
+    const stop = causes.find((cause) => codeOf(cause.error) !== 'FENCED');
     if (stop !== undefined) for (const { fail } of this.#producers.splice(0)) fail(behind(stop, null));
     const held = this.#held.slice(this.#nextHeld) as Change[];
     this.#failed = [];
@@ -572,12 +573,11 @@ function noteSent(change: Change, flight: Flight): void {
   flight.bytes += change.bytes;
 }
 
-const codeOf = ({ error }: Change): string | null => (isScriptoriumError(error) ? error.code : null);
 const fenceOf = ({ operation }: Change): number | null | undefined =>
   operation && ('fence' in operation ? operation.fence : undefined);
 /** True if the same later changes depend on both failed changes. */
 const isAlike = (one: Change, other: Change): boolean =>
-  codeOf(one) === codeOf(other) && fenceOf(one) === fenceOf(other);
+  codeOf(one.error) === codeOf(other.error) && fenceOf(one) === fenceOf(other);
 
 /** Returns the error for a change that is not made because the change `earlier` has failed. */
 function behind(earlier: Change, operation: Operation | null): ScriptoriumError {

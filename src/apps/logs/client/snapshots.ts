@@ -3,7 +3,8 @@
  * and then commit that log in one step (../state/hidden-logs.ts).
  */
 import { systemClock } from '../../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { codeOf } from '../../../storage/file-errors.ts';
 import {
   beyondTail,
   type CapturedState,
@@ -59,9 +60,6 @@ interface Saves {
   saved: { readonly index: number } | null;
 }
 
-const hasCode = (error: unknown, ...codes: string[]): boolean =>
-  isScriptoriumError(error) && codes.includes(error.code);
-
 export class Snapshots {
   readonly #access: Access;
   readonly #saves = new Map<string, Saves>();
@@ -90,7 +88,7 @@ export class Snapshots {
         for (const { bytes } of records) yield bytes;
       }
     } catch (error) {
-      if (!hasCode(error, 'LOG_DELETED')) throw error;
+      if (codeOf(error) !== 'LOG_DELETED') throw error;
     }
     if (left > 0)
       throw new ScriptoriumError(
@@ -139,7 +137,7 @@ export class Snapshots {
       await this.#withHidden(owner, index, pieces, ({ number }) => this.#commit(owner, index, 0, number));
     } catch (error) {
       // The snapshot of another writer has ended this one. That is as good, unless it is older.
-      if (!hasCode(error, 'SUPERSEDED') || ((await this.#stored(owner.log))?.index ?? -1) < index) throw error;
+      if (codeOf(error) !== 'SUPERSEDED' || ((await this.#stored(owner.log))?.index ?? -1) < index) throw error;
     }
   }
 
@@ -219,7 +217,7 @@ export class Snapshots {
     }
     await changes.settled(name);
     if (failures.length === 0) return;
-    if (!hasCode(failures[0], 'FENCED')) throw failures[0];
+    if (codeOf(failures[0]) !== 'FENCED') throw failures[0];
     await this.#lastIndexFor(owner); // The hidden log is gone. One reason is that its owner has a new writer.
     throw superseded(owner.log);
   }

@@ -20,6 +20,7 @@ import {
 } from '../format/hidden-logs.ts';
 import { type Answer, OPERATION, type Operation, STATUS } from '../format/operations.ts';
 import { RECORD_HEADER_BYTES } from '../format/records.ts';
+import { KEEP_ALL } from '../format/tiers.ts';
 import type { Records } from './records.ts';
 
 /** What this file needs of one log. table.ts explains the fields. */
@@ -164,8 +165,7 @@ export class HiddenLogs {
     if (index < (this.snapshotOf(name)?.index ?? 0)) return SUPERSEDED;
     const keptIndex = Math.max(records.firstIndex, owner.trimIndex + 1);
     if (index + 1 < keptIndex) return { status: HIDDEN_STATUS.gap, value: keptIndex };
-    const { maxAgeMillis, maxBytes } = owner.records.retention;
-    const wouldExpire = (maxAgeMillis ?? maxBytes) !== undefined && byteLengthOf(pieces) > 0;
+    const wouldExpire = owner.records.retention !== KEEP_ALL && byteLengthOf(pieces) > 0;
     return wouldExpire ? { status: STATUS.neededBySnapshot, value: 0 } : null;
   }
 
