@@ -25,15 +25,20 @@ export interface BackupOptions {
 const checkBackupOptions = optionsCheck<BackupOptions>({ onProgress: FUNCTION });
 const PROGRESS_MILLIS = 1000;
 
+/** Creates `directory` and its parents, unless they exist. */
+async function makeDirectory(directory: string): Promise<void> {
+  await mkdir(directory, { recursive: true, mode: 0o750 }).catch((error: unknown) => {
+    // These codes mean that a file, or a symbolic link that leads nowhere, is in the place of a directory.
+    throw ['EEXIST', 'ENOENT'].includes(codeOf(error)) ? Object.assign(error as Error, { code: 'ENOTDIR' }) : error;
+  });
+}
+
 /**
  * Creates the parents of `directory` and makes them durable. Existing parents are synced too, because an earlier
  * process may have created them and crashed before syncing them.
  */
 export async function makeParents(directory: string): Promise<void> {
-  await mkdir(dirname(directory), { recursive: true, mode: 0o750 }).catch((error: unknown) => {
-    // What exists is a file in the place of a parent, and not `directory` itself.
-    throw codeOf(error) === 'EEXIST' ? Object.assign(error as Error, { code: 'ENOTDIR' }) : error;
-  });
+  await makeDirectory(dirname(directory));
   for (let path = await realpath(dirname(directory)); path !== dirname(path); path = dirname(path)) {
     await syncFolderIfSupported(dirname(path)).catch((error: unknown) => {
       if (!['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error))) throw error;
@@ -58,7 +63,7 @@ export async function copyJournal(
     if (signal?.aborted === true) close();
     signal?.addEventListener('abort', close);
     await making(to, makeParents(to));
-    await making(to, mkdir(to, { recursive: true, mode: 0o750 }));
+    await making(to, makeDirectory(to));
     const doubt = await view.copyTo(to);
     if (doubt !== '') warn(`a power cut may take the copy of a log, because ${doubt}`);
   } finally {

@@ -1,7 +1,7 @@
 /** Tests when a `DurableLog` reports damage, the ways out of it, and backups. The tests use the real addon on a real disk. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
@@ -284,7 +284,7 @@ test('a backup during appends, truncations and snapshots shows one moment, with 
       await log.backup(directory);
       await using copy = await open(directory);
       const content = await contentOf(copy.sublog(2));
-      // A snapshot leaves the value of the step before it.
+      // A snapshot or a new fence leaves the value of the step before it.
       const step = Number(text(copy.sublog(2).value));
       assert.ok(
         [step, step + 1].some(
@@ -308,6 +308,26 @@ test('backups that fail', async (context) => {
     await log.backup(older);
     for (const target of [directory, older]) await assert.rejects(log.backup(target), { code: 'NOT_EMPTY' });
     assert.equal(await joined(log.read()), 'abc');
+  });
+  await context.test('a backup refuses a path with a file or a broken link in it, and keeps the file', async () => {
+    const file = join(temporaryDirectory(), 'file');
+    const link = join(temporaryDirectory(), 'link');
+    writeFileSync(file, 'mine');
+    symlinkSync('nowhere', link);
+    for (const obstacle of [file, link])
+      for (const below of ['', 'backup', 'parent/backup'])
+        await assert.rejects(log.backup(join(obstacle, below)), { code: 'BAD_OPTION', message: /is not a directory/ });
+    assert.equal(readFileSync(file, 'utf8'), 'mine');
+  });
+  await context.test('an interrupted backup is not replaced by an empty log, but by a further backup', async () => {
+    const target = temporaryDirectory();
+    await log.backup(target);
+    renameSync(join(target, 'IDENTITY'), join(target, 'COPYING')); // This undoes the last step of a backup.
+    await assert.rejects(open(target), { code: 'NOT_EMPTY', message: /interrupted/ });
+    await assert.rejects(DurableLog.openReadOnly({ directory: target }), { code: 'NOT_FORMATTED' });
+    await log.backup(target);
+    await using copy = await open(target);
+    assert.equal(await joined(copy.read()), 'abc');
   });
   await context.test('a backup of a damaged log says so, and has the other entries', async () => {
     await log.append(bytes('rotten'));
