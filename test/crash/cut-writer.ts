@@ -3,8 +3,10 @@
  * from several concurrent callers, until ENTRIES are acknowledged. After each acknowledgement it writes a mark with the
  * entry's index and prefix to the file MARKS.
  *
- * Meanwhile sublog 2 runs a script of values, truncations and snapshots, and each step gets a mark too. The snapshots
- * soon fill the small first segment, so that power cuts also hit reserved space and zeros that are being written.
+ * Meanwhile sublog 2 runs a script of values, truncations, fences and snapshots, and each step gets a mark too. The
+ * snapshots soon fill the small first segment, so that power cuts also hit reserved space and zeros that are being
+ * written. Sublog 3 is acquired again and again. Each of its writers appends a pair of entries, and drops the first
+ * entry before the pair is durable.
  *
  *   node cut-writer.js DIRECTORY MARKS ENTRIES
  */
@@ -35,6 +37,16 @@ const runScript = async (): Promise<void> => {
   for (const script = new LogScript(); acknowledged < Number(entries); )
     writeSync(marks, `step ${await script.step(log.sublog(2))}`);
 };
-await Promise.all([runScript(), ...Array.from({ length: CALLERS }, (_, number) => caller(number))]);
+const writePairs = async (): Promise<void> => {
+  const queue = log.sublog(3);
+  for (let index = 1; acknowledged < Number(entries); index += 2) {
+    const pair = [index, index + 1].map((each) => Buffer.from(String(each)));
+    const fence = await queue.acquire();
+    writeSync(marks, `fence ${fence}`);
+    await Promise.all([queue.appendBatch(pair, { fence }), queue.truncatePrefix(index, { fence })]);
+    writeSync(marks, `pair ${index}`);
+  }
+};
+await Promise.all([runScript(), writePairs(), ...Array.from({ length: CALLERS }, (_, number) => caller(number))]);
 process.stdout.write(`${log.stats().writeMode}\n`);
 await log.close();

@@ -10,7 +10,7 @@ import { once } from 'node:events';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { DurableLog } from '../../src/journal.ts';
+import { DurableLog, type LogReader } from '../../src/journal.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { mountMemory } from '../harness/mount.ts';
@@ -29,6 +29,8 @@ const DIRECTORY = 'parents/are/missing/log';
 
 const script = new LogScript();
 const isStep = (mark: string): boolean => mark.startsWith('step');
+const isPair = (mark: string): boolean => mark.startsWith('pair');
+const isFence = (mark: string): boolean => mark.startsWith('fence');
 const program = (name: string): string => join(import.meta.dirname, `${name}.js`);
 
 /** Runs cut-writer.ts on the file system and records its disk writes. Resolves with the write mode that it used. */
@@ -66,6 +68,13 @@ async function record(fileSystem: FileSystem, folder: string, recording: string)
   }
 }
 
+/** Checks that the `count` acknowledged pairs have taken effect, and that no truncation has survived without its pair. */
+async function checkPairs(queue: LogReader, count: number): Promise<void> {
+  const { firstIndex, lastIndex } = queue;
+  assert.ok(firstIndex >= 2 * count && lastIndex >= 2 * count && lastIndex % 2 === 0, `${firstIndex} to ${lastIndex}`);
+  if (lastIndex > 0) assert.equal(String(await queue.get(lastIndex)), String(lastIndex));
+}
+
 /** Mounts the image of a power cut, and checks that its log contains every acknowledged entry and step. */
 async function checkAfterCut(fileSystem: FileSystem, image: string, place: string, acknowledged: readonly string[]) {
   const mounted = await mountAll(fileSystem, image, place, fileSystem.besides ?? ['-o', 'loop']);
@@ -81,9 +90,13 @@ async function checkAfterCut(fileSystem: FileSystem, image: string, place: strin
     const log = await DurableLog.open({ directory });
     try {
       assert.equal(await contentOf(log.sublog(2)), content);
+      await checkPairs(log.sublog(3), acknowledged.filter(isPair).length);
+      const fences = acknowledged.filter(isFence).length;
+      const { fence } = await log.sublog(3).status();
+      assert.ok(fence === fences || fence === fences + 1, `the fence is ${fence} after ${fences} were returned`);
       const entries = new Map<number, string>();
       for await (const { index, bytes } of log.read()) entries.set(index, Buffer.from(bytes).toString());
-      for (const mark of acknowledged.filter((each) => !isStep(each))) {
+      for (const mark of acknowledged.filter((each) => /^\d/.test(each))) {
         const [index, begin] = mark.split(' ') as [string, string];
         assert.ok(entries.get(Number(index))?.startsWith(begin), `${mark} is there, among ${entries.size}`);
       }

@@ -13,7 +13,8 @@ export async function contentOf(log: LogReader): Promise<string> {
   const entries: unknown[] = [];
   for await (const piece of log.snapshot ?? []) pieces.push(piece);
   for await (const { bytes } of log.read()) entries.push(text(bytes));
-  return JSON.stringify([log.firstIndex, entries, text(log.value), digest(pieces)]);
+  const { fence } = await log.status();
+  return JSON.stringify([log.firstIndex, entries, text(log.value), digest(pieces), fence]);
 }
 
 export class LogScript {
@@ -23,6 +24,7 @@ export class LogScript {
   readonly #entries: string[] = [];
   #value: string | null = null;
   #snapshot = digest([]);
+  #fence = 0;
 
   constructor() {
     this.#note();
@@ -44,18 +46,24 @@ export class LogScript {
   }
 
   #change(step: number, log?: Sublog): Promise<unknown> | undefined {
+    // The fence is stored together with the place of the snapshot, so each must survive a change of the other.
+    if (step % 14 === 4) {
+      this.#fence += 1;
+      return log?.acquire();
+    }
+    const fence = this.#fence;
     this.#value = String(step);
     const value = Buffer.from(this.#value);
-    if (step % 7 === 4) return log?.setValue(value);
+    if (step % 7 === 4) return log?.setValue(value, { fence });
     if (step % 7 === 2 || step % 7 === 6) {
       this.#entries.pop();
-      return log?.truncateSuffix(this.#firstIndex + this.#entries.length, { value });
+      return log?.truncateSuffix(this.#firstIndex + this.#entries.length, { value, fence });
     }
     const entries = ['a', 'b', 'c'].map((letter) => step + letter);
     this.#entries.push(...entries);
     return log?.appendBatch(
       entries.map((entry) => Buffer.from(entry)),
-      { value },
+      { value, fence },
     );
   }
 
@@ -67,10 +75,10 @@ export class LogScript {
     this.#entries.splice(0, dropped);
     this.#firstIndex += dropped;
     const index = this.#firstIndex - 1;
-    return log?.saveSnapshot(() => ({ index, pieces }), { skipAhead });
+    return log?.saveSnapshot(() => ({ index, pieces }), { skipAhead, fence: this.#fence });
   }
 
   #note(): void {
-    this.#contents.push(JSON.stringify([this.#firstIndex, this.#entries, this.#value, this.#snapshot]));
+    this.#contents.push(JSON.stringify([this.#firstIndex, this.#entries, this.#value, this.#snapshot, this.#fence]));
   }
 }

@@ -247,7 +247,7 @@ test('a read-only log follows a writing process through its kill, and shows only
     await view.refresh();
     const content = await contentOf(view.sublog(2)).catch((error: unknown) => error);
     if (isScriptoriumError(content) && content.code === 'RANGE_GONE') continue;
-    // A snapshot leaves the value of the step before it.
+    // A snapshot or a new fence leaves the value of the step before it.
     const step = Number(text(view.sublog(2).value));
     assert.ok(
       [step, step + 1].some((steps) => steps >= oldest && script.contentAfter(steps) === content),
@@ -257,7 +257,7 @@ test('a read-only log follows a writing process through its kill, and shows only
   writer.kill('SIGKILL');
   await once(writer, 'exit');
   await using log = await open(directory);
-  await log.sublog(2).append(bytes('after the kill'));
+  await log.sublog(2).append(bytes('after the kill'), { fence: await log.sublog(2).acquire() });
   await view.refresh();
   assert.equal(await contentOf(view.sublog(2)), await contentOf(log.sublog(2)));
 });

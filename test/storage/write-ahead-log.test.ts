@@ -488,7 +488,7 @@ test('a view beside a writing process shows a consistent state with all acknowle
     await using view = await DurableLog.openReadOnly({ directory });
     const content = await contentOf(view.sublog(2)).catch((error: unknown) => error);
     if (isScriptoriumError(content) && content.code === 'RANGE_GONE') continue;
-    // A snapshot leaves the value of the step before it.
+    // A snapshot or a new fence leaves the value of the step before it.
     const step = Number(text(view.sublog(2).value));
     assert.ok(
       [step, step + 1].some((steps) => steps >= oldest && script.contentAfter(steps) === content),
