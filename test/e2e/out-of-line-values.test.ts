@@ -15,6 +15,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { runHere, succeedHere } from '../cli/in-process.ts';
 import { createCluster, startRig, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
+import { all, damage } from '../storage/logs.ts';
 import { decode, encode } from './documents/machine.ts';
 import { documentService, readDocument } from './documents/service.ts';
 
@@ -119,6 +120,21 @@ test('an unsafe recovery finds the out-of-line values on a scribe that has misse
   );
   await rig.stopAll();
   assert.deepEqual((await planRecovery([rig.pathOf('s2')], true)).dataBlobs, { found: 1, lost: 0 });
+});
+
+test('the snapshot of a named log is read intact although each scribe has a flipped bit in its copy', async (context) => {
+  const rig = await startRig(context, { scribes: 3 });
+  const worker = await rig.startWorker('w', { machine: NAMED_LOGS });
+  const pieces = rig.scribes.map((_, number) => Buffer.alloc(MIB, `piece ${number};`));
+  await new NamedLogs(worker, LONG).log('a').saveSnapshot(() => ({ index: 0, pieces }));
+  await until('all copies', () => rig.scribes.every((it) => it.status().dataBlobs.held === 1) || undefined);
+  // Whichever scribe the reader asks, one of the pieces is damaged there.
+  for (const [number, piece] of pieces.entries())
+    damage(rig.pathOf(`s${number}`), `piece ${number};`, piece.length / 2);
+  await using client = await Client.connect({ workers: [worker.address] });
+  const found = await all(await new NamedLogs(client, LONG).log('a').loadSnapshot());
+  assert.ok(Buffer.concat(found).equals(Buffer.concat(pieces)));
+  await until('a repair', () => rig.scribes.some((it) => it.status().dataBlobs.repaired > 0) || undefined);
 });
 
 test('named logs store large records as out-of-line values', (context) =>

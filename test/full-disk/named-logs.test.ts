@@ -9,7 +9,7 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { FORMAT, Rig } from '../../src/apps/testing/rig.ts';
-import { isScriptoriumError } from '../../src/base/errors.ts';
+import { isScriptoriumError, type ScriptoriumError } from '../../src/base/errors.ts';
 import { NAMED_LOGS, NamedLogs } from '../../src/logs.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { formatScribe } from '../../src/ops/operator/files/cluster-file.ts';
@@ -180,6 +180,35 @@ test(
     await servers.resume(context, model, 1, performance.now());
     const segments = readdirSync(join(disk.path, 's0')).filter((name) => /^(segment|spare)-/.test(name));
     assert.ok(segments.length <= 2, segments.join());
+  },
+);
+
+test(
+  'S27: a snapshot that fills the disk keeps the old snapshot, and gives its space back',
+  ON_DISK,
+  async (context) => {
+    await using servers = await Servers.start([smallDisk(context, 128).path]);
+    const model = new ModelLog('store', 100_000);
+    const log = servers.logOf(model);
+    model.nextIndex = (await log.appendBatch(model.nextRecords(300_000))) + 3;
+    await log.saveSnapshot(() => ({ index: 1, pieces: [Buffer.from('old')] }));
+    model.firstIndex = 2;
+    const tooLarge = { index: 3, pieces: Array(128).fill(Buffer.alloc(MEBIBYTE)), immutable: true };
+    // On a busy host, the short deadline may also pass while there is room.
+    const save = () =>
+      servers
+        .logOf(model, 2000)
+        .saveSnapshot(() => tooLarge)
+        .then(
+          () => assert.fail('a snapshot of the size of the disk was saved'),
+          (error: ScriptoriumError) => (/enlarge their disks/.test(error.message) ? error : undefined),
+        );
+    assert.equal((await until('a refusal that names the full disk', save, PATIENCE_MILLIS)).outcome, 'not-executed');
+    const pieces: string[] = [];
+    for await (const piece of (await log.loadSnapshot())!) pieces.push(String(piece));
+    assert.deepEqual(pieces, ['old']);
+    await servers.assertIntact([model]);
+    await servers.resume(context, model, 8 * MEBIBYTE, performance.now());
   },
 );
 
