@@ -446,10 +446,10 @@ export class NamedLog<Value = Uint8Array> implements Log {
   /**
    * Returns the consumer group of that name, whose consumers share this log's records. Does not contact the cluster.
    * @example const mail = orders.group('mail', { ackMillis: 60_000, maxDeliveries: 5, deadLetter: 'failed' });
-   * @throws BAD_OPTION.
+   * @throws BAD_OPTION, CLOSED.
    */
   group(name: string, options: GroupOptions = {}): ConsumerGroup<Value> {
-    const group = new ConsumerGroup(this.name, name, options, this.#access, this.#decode);
+    const group = new ConsumerGroup(this.name, name, options, this.#open, this.#decode);
     if (options.deadLetter !== undefined) this.#checkBeside('deadLetter', options.deadLetter);
     return group;
   }
