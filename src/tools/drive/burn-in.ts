@@ -4,20 +4,21 @@
  * at the same pace. So the chosen part of the drive stays full, and no record is dropped before it was verified.
  *
  * Writing and reading take turns. Reads beside the writes would lower the rate, which would look like the end of a cache.
+ *
+ * A drive that stops answering has failed, even if it returns every byte later. The run then ends without waiting for it.
  */
 import { randomInt } from 'node:crypto';
-import { statSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { releaseFreedMemory } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { formatBytes } from '../../base/format.ts';
+import { formatBytes, formatSpan } from '../../base/format.ts';
 import { VERSION } from '../../base/version.ts';
 import { deviceOf } from '../../storage/device.ts';
 import type { DurableLog } from '../../storage/durable-log.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { BUSY, type Limit, limit, limitOf } from '../bench/limit.ts';
 import { journalReading } from '../bench/subjects/journal.ts';
-import { localHardware } from '../load/hardware.ts';
+import { doubtsAboutPlace, localHardware } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded, Recorder } from '../load/recorder.ts';
@@ -25,7 +26,8 @@ import { ownReading } from '../load/subject.ts';
 import { type Utilization, utilizationBetween } from '../load/utilization.ts';
 import { Values } from '../load/values.ts';
 import { type Drive, driveOf, openLog, spaceIn, verifyRecords, writeRecords } from './records.ts';
-import { type Drop, dropsOf, type Point, Series } from './series.ts';
+import { type Drop, dropsOf, type Point, Series, secondsOf } from './series.ts';
+import { Stalls } from './stalls.ts';
 
 const MEBIBYTE = 2 ** 20;
 /** The records of the previous pass are dropped in steps of this size. */
@@ -37,11 +39,17 @@ const MAX_QUEUED_BYTES = 64 * MEBIBYTE;
 const INDEX_BYTES = 48;
 const SMALLEST_BLOCK_BYTES = 4096;
 const NOISE_SECONDS = 10;
+/** Linux resets an NVMe controller that has not answered a command for this long. */
+export const DEFAULT_MAX_STALL_SECONDS = 30;
 
 export interface BurnInLoad {
   /** The bytes that each pass writes to the drive, including the journal's headers and padding. */
   readonly sizeBytes: number;
   readonly passes: number;
+  /** The writing ends after this time, even within a pass. Null if only `passes` ends it. */
+  readonly seconds: number | null;
+  /** The run is invalid if the drive answers nothing for this long. */
+  readonly maxStallSeconds: number;
   readonly blockSize: number;
   readonly queueDepth: number;
   readonly compressibility: number;
@@ -59,7 +67,7 @@ interface Pass {
 /** docs/reference/report-formats.md describes the fields. */
 export interface BurnInReport {
   readonly format: 'burn-in';
-  readonly schema: 1;
+  readonly schema: 2;
   readonly version: string;
   readonly time: string;
   readonly verdict: 'running' | 'valid' | 'invalid' | 'unknown';
@@ -71,6 +79,8 @@ export interface BurnInReport {
   readonly points: readonly Point[];
   readonly firstPassPoints: readonly Point[];
   readonly drops: readonly Drop[];
+  /** The longest time in which the drive completed no write or read, while it had some to do. */
+  readonly longestStallSeconds: number;
   readonly noise: readonly HostNoise[];
 }
 
@@ -147,6 +157,9 @@ class BurnIn {
   readonly #passes: Pass[] = [];
   /** For each step of a pass, the last index that the latest pass had written by the end of that step. */
   readonly #stepEnds: number[] = [];
+  readonly #stalls: Stalls;
+  /** Aborted by the user, and after a stall, so that a drive which answers again gets no more work. */
+  readonly #signal: AbortSignal;
   #drive: Drive | null = null;
   #lastIndex = 0;
 
@@ -154,14 +167,28 @@ class BurnIn {
     this.#directory = directory;
     this.#load = load;
     this.#options = options;
+    this.#stalls = new Stalls(load.maxStallSeconds);
+    this.#signal = AbortSignal.any([options.signal, this.#stalls.signal]);
     this.#values = new Values({ ...load, seed: randomInt(2 ** 47) });
   }
 
   async run(): Promise<BurnInReport> {
-    const { signal } = this.#options;
     await this.#noise.sample();
+    const report = await Promise.race([this.#runPasses(), this.#stalls.tooLong]).finally(() => this.#stalls.end());
+    if (report !== undefined && !this.#stalls.isTooLong) return report;
+    const stall = formatSpan(1000 * this.#stalls.longestSeconds);
+    return this.#report('invalid', `the drive stalled: it answered nothing for ${stall}`);
+  }
+
+  /** For how much longer the run may write. */
+  get #secondsLeft(): number {
+    return (this.#load.seconds ?? Number.POSITIVE_INFINITY) - secondsOf(this.#whole.points);
+  }
+
+  async #runPasses(): Promise<BurnInReport> {
+    const signal = this.#signal;
     try {
-      while (this.#passes.length < this.#load.passes) {
+      while (this.#passes.length < this.#load.passes && this.#secondsLeft > 0) {
         const log = await openLog(this.#directory, this.#drive === null);
         this.#drive ??= driveOf(log, this.#directory);
         const problem = await this.#verify(await this.#write(log).finally(() => log.close()));
@@ -189,8 +216,9 @@ class BurnIn {
       queueDepth,
       rate: null,
       seconds: Number.POSITIVE_INFINITY,
-      signal: AbortSignal.any([full.signal, this.#options.signal]),
+      signal: AbortSignal.any([full.signal, this.#signal]),
       onAcknowledged: (index) => {
+        this.#stalls.answered();
         // Count what reaches the drive. With its padding, a small record can take hundreds of times its own size.
         const { blockBytes } = log.stats();
         for (; !full.signal.aborted && blockBytes >= Math.min(sizeBytes, (steps + 1) * STEP_BYTES); steps += 1) {
@@ -201,11 +229,13 @@ class BurnIn {
         }
       },
       onStart: (recorder) => {
+        this.#stalls.begin();
         takePoint = this.#pointsFrom(recorder);
         this.#progress('writing', 0, 0, 0);
       },
       onProgress: (_, seconds) => {
         const point = takePoint();
+        if (this.#secondsLeft <= 0) full.abort();
         if (seconds % NOISE_SECONDS === 0) void this.#noise.sample();
         const share = Math.min(1, log.stats().blockBytes / sizeBytes);
         this.#progress('writing', share, seconds, (point.records * blockSize) / point.seconds);
@@ -215,6 +245,7 @@ class BurnIn {
     const found = await limitOfPass(this.#load, result, utilizationBetween([before], [journalReading(log)]));
     await this.#noise.sample();
     await log.close(); // waits for the writes that are still in flight, so that they are verified too
+    this.#stalls.answered();
     const records = log.lastIndex - this.#lastIndex;
     const { seconds: writeSeconds, latencyMicros } = result;
     const pass = { records, writeSeconds, latencyMicros, limit: found, verified: 0, verifySeconds: 0 };
@@ -242,7 +273,7 @@ class BurnIn {
 
   /** Returns what is lost or damaged, or null. */
   async #verify(pass: Pass): Promise<string | null> {
-    const { signal } = this.#options;
+    const signal = this.#signal;
     signal.throwIfAborted();
     this.#progress('verifying', 0, 0, 0);
     const startMillis = performance.now();
@@ -258,6 +289,8 @@ class BurnIn {
       const range = { from: this.#lastIndex - pass.records + 1, to: this.#lastIndex };
       const { problem } = await verifyRecords(this.#directory, this.#values, range, () => {
         signal.throwIfAborted();
+        if (pass.verified === 0) this.#stalls.begin();
+        else this.#stalls.answered();
         pass.verified += 1;
       });
       return problem;
@@ -277,14 +310,15 @@ class BurnIn {
     const write = (isWriting ? projected : undefined) ?? this.#passes.at(-1)?.writeSeconds ?? 0;
     const verify = (isWriting ? undefined : projected) ?? this.#passes[pass - 2]?.verifySeconds ?? write;
     const left = (this.#load.passes - pass) * (write + verify) + (isWriting ? write : 0) + verify - seconds;
-    const secondsLeft = write > 0 && left > 0 ? left : null;
+    const leftInTime = this.#secondsLeft * (1 + verify / write) + (isWriting ? 0 : verify - seconds);
+    const secondsLeft = write > 0 && left > 0 ? Math.max(0, Math.min(left, leftInTime)) : null;
     this.#options.onProgress({ pass, stage, share, bytesPerSecond, secondsLeft }, () => this.#report('running'));
   }
 
   #report(verdict: BurnInReport['verdict'], reason: string | null = null): BurnInReport {
     return structuredClone({
       format: 'burn-in',
-      schema: 1,
+      schema: 2,
       version: VERSION,
       time: this.#time,
       verdict,
@@ -296,6 +330,7 @@ class BurnIn {
       points: this.#whole.points,
       firstPassPoints: this.#firstPass.points,
       drops: dropsOf(this.#firstPass.points, this.#whole.points),
+      longestStallSeconds: this.#stalls.longestSeconds,
       noise: this.#noise.found,
     });
   }
@@ -309,8 +344,7 @@ export async function runBurnIn(parent: string, load: BurnInLoad, options: BurnI
   for (const doubt of await doubtsAtStart(THIS_PROCESS)) options.note(doubt);
   const { path, remove } = await makeScratchDirectory(parent, 'scriptorium-burn-in');
   options.note(`filling ${formatBytes(load.sizeBytes)} in ${path}, on ${deviceOf(path) ?? 'an unknown device'}`);
-  if (statSync(path).dev === statSync('/').dev)
-    options.note(`${parent} is on the root file system. If you meant another drive, press Ctrl+C and mount it.`);
+  for (const doubt of doubtsAboutPlace(parent)) options.note(doubt);
   // A second Ctrl+C ends the process at once. It must not wait for a drive that hangs.
   const nameLeftover = (): void => options.note(`remove ${path} yourself`);
   process.once('exit', nameLeftover);

@@ -23,6 +23,8 @@ import { type Drop, type Point, rateOf, recordsOf, secondsOf } from './series.ts
 
 /** A burn-in that has written for less time says little about a sustained rate. */
 const SHORT_BURN_IN_SECONDS = 60;
+/** From this duration on, a stall is a doubt. */
+const NOTABLE_STALL_SECONDS = 1;
 /** The operator is asked to cut the power after this time of writing. */
 export const POWER_CUT_AFTER_SECONDS = 5;
 /** A drop coincides with the end of the first pass if their times differ by less than this share. */
@@ -39,7 +41,9 @@ const doubtsAboutDrive = (drive: Drive | null | undefined): string[] =>
 function burnInVerdict({ verdict, reason, passes, load }: BurnInReport, hasDoubts: boolean): Tile {
   const bytes = formatBytes(load.blockSize * sum(passes.map(({ verified }) => verified)));
   const done = passes.filter(({ records, verified }) => records > 0 && verified === records).length;
-  const counts = `${done} of ${load.passes} passes over ${formatBytes(load.sizeBytes)}; ${bytes} of records read back intact`;
+  const planned =
+    load.seconds === null ? `${done} of ${load.passes} passes` : `${done} ${done === 1 ? 'pass' : 'passes'}`;
+  const counts = `${planned} over ${formatBytes(load.sizeBytes)}; ${bytes} of records read back intact`;
   const value = { running: 'Unfinished', valid: 'Valid', invalid: 'Invalid', unknown: 'Unknown' }[verdict];
   const health = verdict === 'invalid' ? 'bad' : verdict === 'valid' && !hasDoubts ? 'good' : 'warning';
   return { label: 'Burn-in', value, note: reason === null ? counts : `${reason}. ${counts}`, health };
@@ -47,7 +51,9 @@ function burnInVerdict({ verdict, reason, passes, load }: BurnInReport, hasDoubt
 
 function dropTile({ load, passes }: BurnInReport, { seconds, records, rateBefore, rateAfter }: Drop): Tile {
   const isAtReuse = passes[0] !== undefined && Math.abs(seconds / passes[0].writeSeconds - 1) < NEAR;
-  const cause = isAtReuse ? 'when the journal began to reuse its files' : 'as when a cache or a burst credit ends';
+  const isOfDrive = passes.some(({ limit }) => limit.kind.startsWith('disk'));
+  const guess = isOfDrive ? 'as when a cache or a burst credit ends' : 'but the drive was not found to be the limit';
+  const cause = isAtReuse ? 'when the journal began to reuse its files' : guess;
   const speeds = `from ${formatSpeed(rateBefore * load.blockSize)} to ${formatSpeed(rateAfter * load.blockSize)}`;
   const value = `After ${formatBytes(records * load.blockSize)}`;
   return { label: 'Drop in rate', value, note: `${speeds} at ${span(seconds)}, ${cause}`, health: 'warning' };
@@ -56,8 +62,8 @@ function dropTile({ load, passes }: BurnInReport, { seconds, records, rateBefore
 function burnInResults(report: BurnInReport): Tile[] {
   const { load, points, drops } = report;
   if (recordsOf(points) === 0) return [];
-  const { records = 0, seconds = 0 } = drops.at(-1) ?? {};
-  const rate = (recordsOf(points) - records) / (secondsOf(points) - seconds);
+  // The time after a drop may include later passes, which begin with a cache that has recovered.
+  const rate = drops.at(-1)?.rateAfter ?? rateOf(points);
   const steady = { label: 'Drop in rate', value: 'None', note: `in ${span(secondsOf(points))} of writing` };
   const longest = Math.max(...points.map(({ maxMicros }) => maxMicros));
   return [
@@ -89,7 +95,7 @@ const MAX_MARKED_PASSES = 30;
 
 function burnInCharts({ load, points, firstPassPoints, passes, drops }: BurnInReport): Chart[] {
   if (recordsOf(points) === 0) return [];
-  const marked = passes.slice(0, load.passes > MAX_MARKED_PASSES ? 1 : load.passes - 1);
+  const marked = passes.slice(0, passes.length > MAX_MARKED_PASSES ? 1 : load.passes - 1);
   const events: ChartEvent[] = [
     ...drops.map(({ seconds }) => ({ from: seconds, label: 'drop' })),
     ...marked.map((_, at) => ({
@@ -144,14 +150,17 @@ const passTable = ({ passes, load }: BurnInReport): Table => ({
 });
 
 export function burnInPage(report: BurnInReport): Page {
-  const { verdict, drive, points, passes, directory } = report;
+  const { verdict, drive, points, passes, directory, longestStallSeconds } = report;
   const seconds = secondsOf(points);
   const isShort = verdict === 'valid' && seconds < SHORT_BURN_IN_SECONDS;
   const warnings = [
+    ...(longestStallSeconds >= NOTABLE_STALL_SECONDS && verdict !== 'invalid'
+      ? [`The drive stalled: it answered nothing for ${span(longestStallSeconds)}. Every write waits that long.`]
+      : []),
     ...doubtsAboutDrive(drive),
     ...doubtsAbout(report.noise),
     ...(isShort
-      ? [`The run wrote for only ${span(seconds)}, which a cache can absorb. Raise --size or --passes.`]
+      ? [`The run wrote for only ${span(seconds)}, which a cache can absorb. Raise --size, --passes or --seconds.`]
       : []),
   ];
   // The later passes show what limits the sustained rate.

@@ -2,6 +2,7 @@
  * Describes the hardware under a benchmark: the hosts, each scribe's disk, and the network link to each scribe. These
  * are measured without a load, and serve as the baseline for the benchmark's results.
  */
+import { statSync } from 'node:fs';
 import type { LinkStats } from '../../net/rpc/probes.ts';
 import { type HostStatus, hostStatus } from '../../net/status/process-status.ts';
 import { deviceOf } from '../../storage/device.ts';
@@ -86,6 +87,12 @@ export function driveName(hardware: Hardware, scribe: ScribeHardware): string {
   const ids = sharersOf(hardware, scribe).map(({ id }) => id);
   return `${ids.length > 1 ? 'shared ' : ''}disk of ${ids.join(', ')} on ${scribe.host}`;
 }
+
+/** Warns if `directory` is on the root file system, because a cloud's fast drive must usually be mounted first. */
+export const doubtsAboutPlace = (directory: string): string[] =>
+  statSync(directory).dev === statSync('/').dev
+    ? [`${directory} is on the root file system. If you meant another drive, press Ctrl+C and mount it.`]
+    : [];
 
 /** The scribe id under which a local log appears in reports. */
 export const LOCAL_LOG = 'log';

@@ -14,7 +14,15 @@ import { start } from '../../cli/program.ts';
 import { temporaryDirectory, writeTree } from '../../harness/temporary.ts';
 import { fieldsOf, golden } from './golden.ts';
 
-const LOAD: BurnInLoad = { sizeBytes: 2 ** 21, passes: 3, blockSize: 32_768, queueDepth: 4, compressibility: 0 };
+const LOAD: BurnInLoad = {
+  sizeBytes: 2 ** 21,
+  passes: 3,
+  seconds: null,
+  maxStallSeconds: 600,
+  blockSize: 32_768,
+  queueDepth: 4,
+  compressibility: 0,
+};
 
 /** Runs a burn-in, and calls the action for a stage, such as `writing 2`, when that stage begins. */
 const burnIn = (parent: string, actions: Record<string, (directory: string) => void>, load = LOAD) =>
@@ -48,7 +56,7 @@ test('a burn-in on a disk that loses its cache before a verification', { skip: n
     for (const { records, verified } of report.passes) assert.ok(records > 50 && verified === records);
     assert.equal(existsSync(report.directory), false);
     const byChance = { drops: [], noise: [] };
-    assert.deepEqual(fieldsOf({ ...report, ...byChance }), fieldsOf({ ...golden('burn-in'), ...byChance }));
+    assert.deepEqual(fieldsOf({ ...report, ...byChance }), fieldsOf({ ...golden('burn-in', 2), ...byChance }));
   });
 
   await t.test('is invalid if the flushes are lies, and keeps the files', async () => {
@@ -56,6 +64,15 @@ test('a burn-in on a disk that loses its cache before a verification', { skip: n
     assert.equal(verdict, 'invalid');
     assert.match(reason!, /^in pass 2, /);
     assert.ok(existsSync(directory));
+  });
+
+  await t.test('is invalid if the disk stops answering, and does not wait for it', async (context) => {
+    const parent = join(mountPoint, 'frozen');
+    mkdirSync(parent);
+    context.after(() => disk.setCondition('frozen', 'good'));
+    const freeze = (): void => disk.setCondition('frozen', 'frozen');
+    const { verdict, reason } = await burnIn(parent, { 'writing 1': freeze }, { ...LOAD, maxStallSeconds: 3 });
+    assert.match(`${verdict}: ${reason}`, /^invalid: the drive stalled/);
   });
 });
 
@@ -80,6 +97,12 @@ test('a burn-in drops its earlier passes, and finds one changed bit', async () =
   assert.ok(passes[0]!.records <= load.sizeBytes / 512 + 1, 'the padding of small records counts towards the size');
   await using log = await DurableLog.openReadOnly({ directory });
   assert.ok(log.firstIndex >= passes[0]!.records);
+});
+
+test('a time limit ends a burn-in within a pass, whose records are still verified', async () => {
+  const load = { ...LOAD, sizeBytes: 2 ** 40, blockSize: 16, queueDepth: 1, seconds: 1 };
+  const { verdict, passes } = await burnIn(temporaryDirectory(), {}, load);
+  assert.deepEqual([verdict, passes.length, passes[0]!.verified], ['valid', 1, passes[0]!.records]);
 });
 
 test('the verification finds a record with a good checksum but the wrong content', async () => {

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../../harness/root.ts';
 
-export const golden = (name: string) =>
-  JSON.parse(readFileSync(join(ROOT, 'test/golden/drive', `${name}-v1.json`), 'utf8'));
+export const golden = (name: string, version = 1) =>
+  JSON.parse(readFileSync(join(ROOT, 'test/golden/drive', `${name}-v${version}.json`), 'utf8'));
 
 /** Returns the nested field names of a report, whose values differ from run to run. A list counts as its first item. */
 export function fieldsOf(value: unknown): unknown {

@@ -41,12 +41,25 @@ for (const [name, rateAt, expected] of [
   });
 
 test('the report of a burn-in leads with its doubt, verdict, sustained rate and limit', () => {
-  const page = burnInPage(golden('burn-in'));
+  const page = burnInPage(golden('burn-in', 2));
   assert.match(
     describeHeadline(page).replaceAll(/\s+/g, ' '),
     /^! Other programs .* Valid: 1 of 1 passes .* After the drop 125 MiB\/s.* from 500 MiB\/s to 125 MiB\/s at 1 min.* Limit The drive/,
   );
   assert.equal(page.tiles[0]!.health, 'warning');
+});
+
+test('the rate to plan with is that after the drop, even if later passes are fast again', () => {
+  const report = golden('burn-in', 2);
+  const { tiles } = burnInPage({ ...report, points: [...report.points, { ...report.points[0], records: 9e6 }] });
+  assert.deepEqual([tiles[1]!.label, tiles[1]!.value], ['After the drop', '125 MiB/s']);
+});
+
+test('a stall of a second is a doubt about a valid burn-in', () => {
+  const doubtsAfter = (longestStallSeconds: number) =>
+    burnInPage({ ...golden('burn-in', 2), noise: [], longestStallSeconds }).warnings.join();
+  assert.equal(doubtsAfter(0.9), '');
+  assert.match(doubtsAfter(1), /^The drive stalled/);
 });
 
 const KEPT: PowerRun = golden('power-cut');

@@ -8,7 +8,12 @@ import { formatCounted, formatShare, formatSpan, formatSpeed } from '../../../ba
 import { random } from '../../../base/random.ts';
 import { replaceFile } from '../../../ops/operator/files/directories.ts';
 import { type Page, pageOf } from '../../../ops/web/report-page.ts';
-import { type BurnInProgress, checkBurnIn, runBurnIn } from '../../../tools/drive/burn-in.ts';
+import {
+  type BurnInProgress,
+  checkBurnIn,
+  DEFAULT_MAX_STALL_SECONDS,
+  runBurnIn,
+} from '../../../tools/drive/burn-in.ts';
 import { burnInPage, POWER_CUT_AFTER_SECONDS, powerPage } from '../../../tools/drive/pages.ts';
 import { type PowerRun, parsePowerRun } from '../../../tools/drive/power-format.ts';
 import { judge, newPowerRun, PowerTest } from '../../../tools/drive/power-test.ts';
@@ -33,6 +38,9 @@ const EXIT_CODES = {
   unknown: EXIT.failed,
   running: EXIT.failed,
 };
+
+const DEFAULT_PASSES = 10;
+const MAX_PASSES = 10_000;
 
 const newSeed = (): number => Math.floor(random() * 2 ** 32);
 
@@ -62,16 +70,17 @@ class Reporter {
 const percentIn = (size: string): number | undefined => Number(/^([1-9]\d?)%$/.exec(size)?.[1]) || undefined;
 
 function lineOf({ pass, stage, share, bytesPerSecond, secondsLeft }: BurnInProgress, passes: number): string {
+  const ofAll = passes === MAX_PASSES ? '' : ` of ${passes}`;
   const done = share === 0 ? '' : `, ${formatShare(share)}, ${formatSpeed(bytesPerSecond)}`;
   const left = secondsLeft === null ? '' : `; about ${formatSpan(1000 * Math.ceil(secondsLeft))} left`;
-  return `pass ${pass} of ${passes}: ${stage}${done}${left}`;
+  return `pass ${pass}${ofAll}: ${stage}${done}${left}`;
 }
 
 const burnIn = defineCommand({
   parent,
   name: 'burn-in',
   summary: 'overwrite a part of a drive many times, verify every record, and show the rate over time',
-  examples: ['--dir /mnt/nvme --size 80%', '--dir /mnt/nvme --size 50GiB --passes 100'],
+  examples: ['--dir /mnt/nvme --size 80%', '--dir /mnt/nvme --size 50GiB --seconds 3600'],
   options: {
     dir: directoryPath({ description: 'Directory on the drive to test. The run uses only a new directory within it.' }),
     size: text({
@@ -80,21 +89,44 @@ const burnIn = defineCommand({
       test: (size) => (bytesIn(size) ?? percentIn(size)) !== undefined,
     })({ description: 'How much to fill: a size like 50GiB, or a share of the free space like 80%.' }),
     passes: integer({
-      description: 'How many times to write and verify that size.',
-      defaultValue: 10,
+      description: `How many times to write and verify that size; by default ${DEFAULT_PASSES}, or as many as --seconds allows.`,
       minimum: 1,
-      maximum: 1000,
+      maximum: MAX_PASSES,
+    }),
+    seconds: integer({
+      description: 'Stop writing after this time. Reading the records back takes extra time.',
+      minimum: 1,
+      maximum: 7 * 86_400,
+      unit: 'seconds',
+    }),
+    maxStallSeconds: integer({
+      description: 'The run is invalid if the drive answers nothing for this long.',
+      defaultValue: DEFAULT_MAX_STALL_SECONDS,
+      minimum: 1,
+      maximum: 3600,
+      unit: 'seconds',
     }),
     blockSize: integer({ ...BLOCK_SIZE, defaultValue: 128 * 1024 }),
     queueDepth: integer({ ...QUEUE_DEPTH, defaultValue: 32 }),
     compressibility: loadOptions.compressibility,
     outDir: directoryPath({ description: 'Directory for the report; by default `burn-in-NUMBER`.' }),
   },
-  async run({ dir, size, passes, blockSize, queueDepth, compressibility, outDir }) {
+  async run({
+    dir,
+    size,
+    passes: wanted,
+    seconds = null,
+    maxStallSeconds,
+    blockSize,
+    queueDepth,
+    compressibility,
+    outDir,
+  }) {
     if (dir === undefined || size === undefined)
       throw badOption('--dir and --size are needed, for example: --dir /mnt/nvme --size 80%');
     const sizeBytes = bytesIn(size) ?? Math.ceil(((await spaceIn(dir)).freeBytes * percentIn(size)!) / 100);
-    const load = { sizeBytes, passes, blockSize, queueDepth, compressibility };
+    const passes = wanted ?? (seconds === null ? DEFAULT_PASSES : MAX_PASSES);
+    const load = { sizeBytes, passes, seconds, maxStallSeconds, blockSize, queueDepth, compressibility };
     await checkBurnIn(dir, load);
     const reporter = new Reporter(outDir ?? `burn-in-${newSeed()}`);
     await makeEmpty(reporter.directory);
