@@ -22,6 +22,8 @@ import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.
 interface Environment {
   readonly clocks: Clocks;
   readonly store: FaultyStore;
+  /** How often this fault has come before. */
+  readonly round: number;
 }
 
 export type Fault = (cluster: Cluster, random: Random, environment: Environment) => Promise<string>;
@@ -92,6 +94,14 @@ const archiveFault =
       hold(random, 1_000, 4_000),
     );
 
+async function kill(cluster: Cluster, random: Random, victim?: string): Promise<string> {
+  const id = victim ?? (await someone(cluster, random));
+  await cluster.process(id).killHard();
+  const time = await hold(random, 0, 1_500);
+  await start(cluster, id);
+  return `${id}, started again after ${time}`;
+}
+
 /** The probability that a step of an operator is followed by a kill, a pause or a partition. */
 const DISTURBANCE_PROBABILITY = 0.3;
 
@@ -105,20 +115,17 @@ const hostFault =
       if (!random.chance(DISTURBANCE_PROBABILITY)) return;
       const name = random.pick(['kill', 'pause', 'partition'] as const);
       added.push(name);
-      await FAULTS[name](cluster, random);
+      await (name === 'kill' ? kill : FAULTS[name])(cluster, random);
     };
     const description = await act(new Operator(cluster as NodeCluster, random, betweenSteps));
     return added.length === 0 ? description : `${description}; meanwhile ${added.join(', ')}`;
   };
 
 export const FAULTS = {
-  kill: async (cluster, random) => {
-    const id = await someone(cluster, random);
-    await cluster.process(id).killHard();
-    const time = await hold(random, 0, 1_500);
-    await start(cluster, id);
-    return `${id}, started again after ${time}`;
-  },
+  kill: async (cluster, random, { round }) =>
+    round === 0
+      ? `the leader ${await kill(cluster, random, (await cluster.leader()).id)}`
+      : await kill(cluster, random),
   'kill-all': async (cluster, random) => {
     const [what, ids] = random.pick([
       ['all scribes', idsOf(cluster.scribes)],
@@ -294,7 +301,7 @@ export const FAULTS = {
 export type FaultName = keyof typeof FAULTS;
 export const FAULT_NAMES = Object.keys(FAULTS) as FaultName[];
 
-/** Faults that mount a FUSE file system, which needs root (see `noLazyDisk`). They run only if the user names them. */
+/** Faults that mount a FUSE file system, which needs root (see `noLazyDisk`). */
 export const MOUNTING_FAULTS: readonly FaultName[] = [
   'slow-disk',
   'frozen-disk',
@@ -303,6 +310,14 @@ export const MOUNTING_FAULTS: readonly FaultName[] = [
   'torn-tail',
   'power-loss',
 ];
+/** The named sets of faults. A run leaves out those that its kind of cluster does not have. */
+export const PRESETS = {
+  crash: ['kill', 'kill-all', 'pause', 'partition', 'wipe', 'bit-flip'],
+  disk: ['kill', 'wipe', 'bit-flip', ...MOUNTING_FAULTS],
+  all: FAULT_NAMES,
+} as const satisfies Readonly<Record<string, readonly FaultName[]>>;
+export type Preset = keyof typeof PRESETS;
+
 /** If a run includes any of these faults, its cluster gets an archive. */
 export const ARCHIVE_FAULTS = FAULT_NAMES.filter((name) => name.startsWith('archive-') || name === 'copy');
 

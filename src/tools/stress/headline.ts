@@ -16,11 +16,9 @@ export function conditionsOf({ faults, unfinishedFault }: StressResult): string 
   return `with ${formatCounted(count, faults[0]?.name === 'outage' ? 'outage' : 'fault')}`;
 }
 
-function doubtsOf({ doubts, noise, missedFaults, verdict, isFinished }: StressResult): string[] {
-  const remedy = verdict === 'valid' ? ' Without --seconds, each fault comes once.' : '';
-  const missed = `${formatCounted(missedFaults.length, 'fault')} did not come${isFinished ? '' : ' yet'}`;
-  const isOpen = missedFaults.length > 0 && verdict !== 'invalid';
-  return [...doubts, ...doubtsAbout(noise), ...(isOpen ? [`${missed}: ${missedFaults.join(', ')}.${remedy}`] : [])];
+function doubtsOf({ doubts, noise, missedFaults, isFinished }: StressResult): string[] {
+  const toCome = `${formatCounted(missedFaults.length, 'fault')} did not come yet: ${missedFaults.join(', ')}.`;
+  return [...doubts, ...doubtsAbout(noise), ...(missedFaults.length > 0 && !isFinished ? [toCome] : [])];
 }
 
 function verdictTile({ verdict, report, isFinished }: StressResult, hasDoubts: boolean): Tile {
@@ -64,7 +62,8 @@ function limitOf({ faults, unfinishedFault, isFinished }: StressResult): Pick<He
   const [worst] = worstFirst(faults);
   if (worst === undefined) return {};
   const { cause, evidence, remedy } = explain(worst);
-  const gap = `${formatSeconds(worst.longestGapMillis / 1000)}, in ${worst.name} at ${formatClock(worst.startSeconds)}`;
+  const seconds = worst.longestGapMillis / 1000;
+  const gap = `${formatSeconds(seconds)}, in ${worst.name} at ${formatClock(worst.gapEndSeconds - seconds)}`;
   const help = remedy === undefined ? '' : ` What would help: ${remedy}.`;
   return { limit: { ...tile, value: cause, note: `the longest gap in writes was ${gap}; ${evidence}.${help}` } };
 }

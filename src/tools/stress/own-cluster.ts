@@ -189,7 +189,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
         // A fault that aims at a leader, a snapshot or an archive takes those of one shard.
         if (cluster.shards.length > 1) cluster.shard = random.pick(cluster.shards);
         const aim = cluster.shard === 0 ? '' : ` (aimed at shard ${labelOf(cluster.shard)})`;
-        return (await FAULTS[name](cluster, random, { clocks, store })) + aim;
+        const round = earlier.filter((fault) => fault.name === name).length;
+        return (await FAULTS[name](cluster, random, { clocks, store, round })) + aim;
       },
       caughtUp: () => untilCaughtUp(cluster),
     },

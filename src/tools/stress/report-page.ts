@@ -143,8 +143,12 @@ function historyTable({ faults, events }: StressResult): Table {
   };
 }
 
-function statsTables({ stats }: StressResult): Table[] {
-  const rows = Object.entries(stats).map(([what, count]) => [what, formatCount(count)]);
+/** Returns a row for each counter that is not zero. */
+export const statsRowsOf = ({ stats }: StressResult): string[][] =>
+  Object.entries(stats).flatMap(([what, count]) => (count === 0 ? [] : [[what, formatCount(count)]]));
+
+function statsTables(result: StressResult): Table[] {
+  const rows = statsRowsOf(result);
   return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
 }
 

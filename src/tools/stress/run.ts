@@ -71,7 +71,7 @@ const COPIES_POLL_MILLIS = 500;
 const NOISE_SAMPLE_MILLIS = 2000;
 
 export interface StressResult extends Readonly<HostWatch['found']> {
-  /** `invalid` if the cluster broke a guarantee, `unknown` if the run could not be checked. */
+  /** `invalid` if the cluster broke a guarantee, `unknown` if the run could not be checked or lacked a fault. */
   readonly verdict: 'valid' | 'invalid' | 'unknown';
   /** Explains why the verdict is not `valid`. Empty if it is. */
   readonly report: string;
@@ -168,8 +168,13 @@ class Stress {
     }
     this.#step = "the removal of the run's data";
     if (this.#verdict === 'valid') await this.#unlessItFails(async () => this.#target.cleanUp?.());
-    if (this.#target.faults && this.#faults.length === 0)
-      this.#fail('unknown', 'no fault fitted into --seconds; give more time, or leave the option out');
+    const { missed } = this.#schedule;
+    if (missed.length > 0)
+      this.#fail(
+        'unknown',
+        `nothing wrong was found, but these faults did not fit into --seconds: ${missed.join(', ')}\n` +
+          'Give more time. Without --seconds, each fault comes once.',
+      );
   }
 
   /** A failed cleanup must not cost the report, nor hide a broken guarantee. */

@@ -1,10 +1,10 @@
 /**
  * Decides which fault of a stress run comes next, and how much time is left.
  *
- * Faults come in rounds, each in a random order. A fault cannot be cut short, because the cluster must be whole for the
- * final checks. So a run with a time limit begins only a fault that is expected to end in time. A fault that has come
- * before is expected to take as long again. Any other fault is expected to exceed its typical duration by the same factor
- * as the faults so far.
+ * A run begins with a kill, however short it is. Faults come in rounds, otherwise in a random order. A fault cannot be cut
+ * short, because the cluster must be whole for the final checks. So a run with a time limit begins only a fault that is
+ * expected to end in time. A fault that has come before is expected to take as long again. Any other fault is expected to
+ * exceed its typical duration by the same factor as the faults so far.
  */
 import { formatSpan } from '../../base/format.ts';
 import { sum } from '../../base/statistics.ts';
@@ -32,7 +32,10 @@ const LONGER_SECONDS: { readonly [name in FaultName]?: number } = {
 };
 /** A fault may begin if it is expected to end at most this long after the time limit. */
 const OVERTIME_SECONDS = 5;
-/** A long fault varies most with the host and the size of the log. Until it has come once, it must fit this many times. */
+/**
+ * A long fault varies most with the host and the size of the log. Until it has come once, it must fit this many times, so
+ * that it does not take most of a run.
+ */
 const UNTRIED_MARGIN = 3;
 /** The duration of a run that has neither faults nor a time limit. */
 const WATCH_SECONDS = 60;
@@ -82,8 +85,10 @@ export class Schedule {
     };
     // Neither the margin nor a slow start may leave a run without any fault, if its shortest fault fits the whole limit.
     const shortest = Math.min(lastSeconds, ...this.#names.map((name) => this.#expected(name)));
-    const fits = (name: FaultName): boolean =>
-      endsInTime(name) || (this.#begun.size === 0 && this.#expected(name) <= shortest);
+    const fits = (name: FaultName): boolean => {
+      if (this.#begun.size > 0) return endsInTime(name);
+      return this.#names.includes('kill') ? name === 'kill' : endsInTime(name) || this.#expected(name) <= shortest;
+    };
     if (!this.#names.some(fits)) return null;
     if (!this.#left.some(fits)) {
       this.#left = [...this.#names];

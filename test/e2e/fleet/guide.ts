@@ -21,7 +21,7 @@ async function follow(text: string, hosts: Hosts, operator: Operator): Promise<v
     'fleet up': `--ssh-config ${hosts.sshConfig}`,
     // These hosts share a few processors, and a search that finds no rate within its p99 fails.
     'bench --': '--seconds 12 --p99 1s',
-    tune: '--seconds 12',
+    tune: '--faults kill',
   });
   const lines = [...text.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block]) => block!.split('\n'));
   assert.match(lines.join(), /fleet up.*bench.*stress.*fleet down/);

@@ -42,6 +42,10 @@ test('a long fault that has not come yet needs a margin, unless the run would ha
   assert.equal(new Schedule(1, ['wipe', 'kill'], 10).begin(20), 'kill');
 });
 
+test('a run begins with a kill, whatever its seed and however little time it has', () => {
+  for (let seed = 0; seed < 20; seed++) assert.equal(new Schedule(seed, faultsFor(false), 1).begin(9), 'kill');
+});
+
 test('after a slow fault, the other faults are expected to be slow too', () => {
   assert.equal(follow(new Schedule(1, ['kill', 'pause'], 60), 40).length, 1);
 });
@@ -87,7 +91,7 @@ test('the cause of a gap and the advice follow from what was observed, and not f
   }
 });
 
-test('a busy host and faults that did not come stand above the verdict, which is then not green', () => {
+test('a busy host stands above the verdict, which is then not green', () => {
   const headline = headlineOf({
     verdict: 'valid',
     report: '',
@@ -95,12 +99,12 @@ test('a busy host and faults that did not come stand above the verdict, which is
     noise: [{ host: 'vm1', seconds: 9, others: 0.8, stolen: 0 }],
     faults: [pauseWith(3.1, {})],
     doubts: [],
-    missedFaults: ['copy'],
+    missedFaults: [],
     unfinishedFault: null,
     recordBytes: null,
     recorded,
   } as never);
-  assert.match(describeHeadline(headline), /^! Other programs used 80 %.*did not come: copy.*Valid.*The fault itself/s);
+  assert.match(describeHeadline(headline), /^! Other programs used 80 %.*Valid.*The fault itself/s);
   assert.equal(headline.tiles[0]!.health, 'warning');
 });
 

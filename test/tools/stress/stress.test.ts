@@ -55,6 +55,13 @@ test('P23: a run that kills all servers and cuts a link is valid, and writes all
   assert.deepEqual(readdirSync(scratch), ['results']);
 });
 
+test('a run that has no time for all its faults kills the leader, and is not valid', async () => {
+  const flags = ['--seconds', '1', '--workloads', 'store', '--faults', 'kill,scale', '--embedded'];
+  const { code, stdout } = await scriptorium('stress', ...flags, '--out-dir', temporaryDirectory());
+  assert.match(stdout, /kill: the leader .*Verdict +\? Unknown.*did not fit into --seconds: scale/s);
+  assert.equal(code, 1);
+});
+
 test('a fault that does not fit the kind of cluster is refused by name', async () => {
   assert.match(
     (await scriptorium('stress', '--embedded', '--faults', 'kill,copy')).stderr,

@@ -28,8 +28,11 @@ import {
   type FaultName,
   faultsFor,
   MOUNTING_FAULTS,
+  PRESETS,
+  type Preset,
   whyUnsupported,
 } from '../../../tools/stress/faults.ts';
+import { FLEET_FAULTS } from '../../../tools/stress/fleet/faults.ts';
 import { healFleet, smallestDiskOf, stressFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { headlineOf } from '../../../tools/stress/headline.ts';
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
@@ -37,7 +40,7 @@ import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
 import type { RecordOptions } from '../../../tools/stress/records/plan.ts';
 import { openRecords } from '../../../tools/stress/records/workload.ts';
-import { writeReport } from '../../../tools/stress/report-page.ts';
+import { statsRowsOf, writeReport } from '../../../tools/stress/report-page.ts';
 import { ReportSaver } from '../../../tools/stress/report-saver.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
@@ -56,6 +59,9 @@ import { formatCount, formatTable, note, print, runProgress } from '../../output
 import { machineOf, machineOptions } from './machine-options.ts';
 import { ownDiskOf, recordFlagsOf, recordOptions, recordOptionsOf } from './stress-load.ts';
 
+const PRESET_NAMES = Object.keys(PRESETS) as Preset[];
+const isPreset = (name: string): name is Preset => name in PRESETS;
+
 const options = {
   seconds: integer({
     description:
@@ -71,9 +77,8 @@ const options = {
   }),
   faults: choices({
     description:
-      'Faults to inject; by default all faults that do not mount a file system, or on a fleet all that its hosts ' +
-      'support',
-    choices: [...FAULT_NAMES, 'none'],
+      'Faults to inject, or a preset: crash, disk or all; by default crash, or on a fleet all that its hosts support',
+    choices: [...PRESET_NAMES, ...FAULT_NAMES, 'none'],
   }),
   workloads: choices({
     description:
@@ -137,12 +142,11 @@ export async function makeEmpty(directory: string): Promise<void> {
 const describeFault = (fault: FaultRecord): string =>
   `${formatClock(fault.startSeconds)}  ${fault.name}: ${fault.description}\n       ${describeCost(fault)}`;
 
-/** Formats the end of the output. The headline follows the details, so that it stays on the screen. */
 const describeResult = (result: StressResult, directory: string): string =>
   paragraphs([
-    formatTable(Object.entries(result.stats).map(([what, count]) => [what, formatCount(count)])),
-    result.report,
     describeHeadline(headlineOf(result)),
+    result.report,
+    formatTable(statsRowsOf(result)),
     describeSentences([...result.drives.map((drive) => `On ${drive}.`), `See ${join(directory, 'report.html')}`]),
   ]);
 
@@ -182,15 +186,22 @@ async function experiment(
   return result.faultCount < faultCount || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
 }
 
-/** Returns the faults that `--faults` names, an empty list if the flag is absent, or null for `--faults none`. */
+/**
+ * Returns the faults that `--faults` names, an empty list if the flag is absent, or null for `--faults none`. A preset stands
+ * for those of its faults that the kind of cluster has.
+ */
 function namedFaults(settings: Settings<typeof options>, machine: UserMachine | null): FaultName[] | null {
   const { faults, allowReboot, embedded } = settings;
-  const named = faults.filter((name) => name !== 'none');
-  for (const name of named) {
+  const isOnFleet = (name: FaultName): boolean => name in FLEET_FAULTS && (allowReboot || name !== 'power-loss');
+  const possible = faultsFor(embedded, machine).filter((name) => !isClusterGiven(settings) || isOnFleet(name));
+  const given = faults.filter((name) => name !== 'none');
+  const named = given.flatMap((name) => {
+    if (isPreset(name)) return PRESETS[name].filter((fault) => possible.includes(fault));
     const why = whyUnsupported(name, embedded, machine);
     if (why !== null) throw badOption(`--faults ${name}: ${why}`);
-  }
-  if (named.length === faults.length) return named;
+    return name;
+  });
+  if (given.length === faults.length) return [...new Set(named)];
   if (!isClusterGiven(settings) || named.length > 0 || allowReboot)
     throw badOption(
       '--faults none requires --peers or --cluster, and cannot be combined with other faults or --allow-reboot',
@@ -265,11 +276,8 @@ async function workloadsOf(
 }
 
 /** Returns the faults of a temporary cluster. */
-function ownFaults(settings: Settings<typeof options>, machine: UserMachine | null): FaultName[] {
-  const named = namedFaults(settings, machine) ?? [];
-  if (named.length > 0) return named;
-  return faultsFor(settings.embedded, machine).filter((name) => !MOUNTING_FAULTS.includes(name));
-}
+const ownFaults = (settings: Settings<typeof options>, machine: UserMachine | null): FaultName[] =>
+  namedFaults(settings.faults.length > 0 ? settings : { ...settings, faults: ['crash'] }, machine) ?? [];
 
 /** Starts a temporary cluster, or connects to the running cluster that the options name and prepares it for the run. */
 async function openTarget(
@@ -320,7 +328,8 @@ async function openTarget(
 export const stress = defineCommand({
   name: 'stress',
   examples: [
-    '--seconds 300 --faults kill-all,partition',
+    '--seconds 600 --faults all',
+    '--faults kill-all,partition',
     '--dir /mnt/nvme --block-size 4096 --rate 20000',
     '--workloads streams,groups',
     '--machine ledger.ts --calls calls.ts',

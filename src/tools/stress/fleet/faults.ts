@@ -378,7 +378,7 @@ async function losePower(scene: Scene): Promise<string> {
 export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
   kill: {
     async strike(scene) {
-      const server = await someone(scene);
+      const server = await (scene.round === 0 ? leaderOf : someone)(scene);
       const time = await withFaultsInjected('kill', killed(scene, [server]), () => hold(scene.random, 0, 1_500));
       return `${labelOf(server)}, started again after ${time}`;
     },
