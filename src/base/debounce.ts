@@ -20,6 +20,11 @@ export class Debounce<T> {
     this.#seen = reported;
   }
 
+  /** True if the current value has been reported, so that nothing is due until the value changes. */
+  get isSettled(): boolean {
+    return this.#seen === this.#reported;
+  }
+
   /**
    * Records the current value, and returns true if the caller should report it now. `now` is in milliseconds. With
    * `isUrgent`, the delay is one second even if the value has been flapping.

@@ -1,32 +1,106 @@
-/** Runs an asynchronous task periodically. The interval is counted from the end of each run, so runs never overlap. */
-import { systemClock } from './clock.ts';
+/**
+ * Runs a background task periodically, on the timer that the thread's jobs share (scheduler.ts). The interval is counted
+ * from the end of each run, so runs never overlap.
+ *
+ * Most tasks only look for the consequences of events, such as a write or a lost link, and an idle server has none. Such
+ * a task *rests* when it has nothing left to do, and the next event wakes it. The task does not run at each event,
+ * because a busy server has thousands in a second. Instead, each event is followed by a run within one interval.
+ */
+import { type Clock, systemClock } from './clock.ts';
+import { schedule } from './scheduler.ts';
+
+/** A resting task still runs this often, because some things change without an event, such as the use of memory. */
+export const REST_MILLIS = 10_000;
+
+/** Wakes the resting tasks of one server. */
+export class Wakeups {
+  readonly #listeners = new Set<() => void>();
+
+  /** Call this when something has happened that a task may have to act on. It is cheap enough for each write. */
+  wake(): void {
+    if (this.#listeners.size === 0) return;
+    for (const listener of this.#listeners) listener();
+    this.#listeners.clear();
+  }
+
+  /** Calls `listener` at the next event only. Returns a function that cancels the call. */
+  once(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+}
+
+export interface Rest {
+  readonly wakeups: Wakeups;
+  /** Called after a successful run. Returns true if the task has nothing to do until the next event. */
+  isAllowed(): boolean;
+}
+
+interface TaskOptions {
+  /** Without this option, the task never rests. */
+  readonly rest?: Rest | undefined;
+  readonly clock?: Pick<Clock, 'now' | 'setTimer'>;
+}
 
 /** Calls a function repeatedly until `stop` is called. */
 export class PeriodicTask {
   readonly #millis: number;
-  readonly #task: () => Promise<void>;
+  readonly #task: () => Promise<void> | void;
   readonly #failed: (error: unknown) => void;
+  readonly #rest: Rest | undefined;
+  readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   #cancel: () => void = () => {};
+  #stopListening: (() => void) | undefined;
+  /** True if an event has come since the last run began. That run may have missed the event. */
+  #isWoken = false;
+  #isResting = false;
   #isStopped = false;
 
-  /** The first run starts after `millis`. If a run rejects, `failed` gets the error, and the runs continue. */
-  constructor(millis: number, task: () => Promise<void>, failed: (error: unknown) => void) {
+  /** The first run starts within `millis`. If a run rejects, `failed` gets the error, and the runs continue. */
+  constructor(
+    millis: number,
+    task: () => Promise<void> | void,
+    failed: (error: unknown) => void,
+    { rest, clock = systemClock }: TaskOptions = {},
+  ) {
     this.#millis = millis;
     this.#task = task;
     this.#failed = failed;
-    this.#later();
+    this.#rest = rest;
+    this.#clock = clock;
+    this.#later(false);
   }
 
   /** Prevents further runs. A run in progress is not interrupted. */
   stop(): void {
     this.#isStopped = true;
     this.#cancel();
+    this.#stopListening?.();
   }
 
-  #later(): void {
-    this.#cancel = systemClock.setTimer(this.#millis, async () => {
-      await this.#task().catch(this.#failed);
-      if (!this.#isStopped) this.#later();
-    });
+  #later(rests: boolean): void {
+    if (this.#isStopped) return;
+    this.#cancel();
+    this.#isResting = rests;
+    this.#cancel = schedule(this.#clock, rests ? REST_MILLIS : this.#millis, () => this.#run());
+  }
+
+  readonly #wake = (): void => {
+    this.#isWoken = true;
+    if (this.#isResting) this.#later(false);
+  };
+
+  #run(): void {
+    this.#isResting = false;
+    this.#isWoken = false;
+    this.#stopListening = this.#rest?.wakeups.once(this.#wake);
+    const succeeded = (): void => this.#later(!this.#isWoken && this.#rest?.isAllowed() === true);
+    const running = this.#task();
+    if (running === undefined) succeeded();
+    else
+      running.then(succeeded, (error: unknown) => {
+        this.#failed(error);
+        this.#later(false);
+      });
   }
 }

@@ -24,6 +24,7 @@ import { DUPLICATE_SERVER, FAULTY_PEER, FULL_PORT, RECURRING_MILLIS, SECOND_CLUS
 import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { schedule } from '../../base/scheduler.ts';
 import type { Peer, Send } from '../../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../core/messages.ts';
@@ -660,7 +661,7 @@ export class Links {
    * and scribes that are no longer members.
    */
   #sweepLater(): () => void {
-    return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
+    return schedule(this.#options.clock, SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
       for (const peer of this.#peers.values()) {
         this.#reportDuplicate(peer.peer);

@@ -5,6 +5,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Durations } from '../../base/durations.ts';
+import { schedule } from '../../base/scheduler.ts';
 import type { Peer } from '../../core/effects.ts';
 import type { PeerKey } from '../../core/messages.ts';
 import { LOG_READER } from '../links/permission.ts';
@@ -142,7 +143,7 @@ export class History {
     let known = durations.copy();
     const keep = (list: number[], value: number): number[] => [...list, value].slice(-KEPT_INTERVALS);
     const poll = (): void => {
-      this.#cancel = this.#clock.setTimer(INTERVAL_MILLIS, poll);
+      this.#cancel = schedule(this.#clock, INTERVAL_MILLIS, poll);
       const now = total();
       const recent = durations.since(known);
       this.#amounts = keep(this.#amounts, Math.max(0, now - before));
@@ -154,7 +155,7 @@ export class History {
       known = durations.copy();
       intervalEnds();
     };
-    this.#cancel = this.#clock.setTimer(INTERVAL_MILLIS, poll);
+    this.#cancel = schedule(this.#clock, INTERVAL_MILLIS, poll);
   }
 
   stop(): void {
