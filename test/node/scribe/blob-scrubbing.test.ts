@@ -20,6 +20,7 @@ async function pauseAfter(context: TestContext, readMillis: readonly number[]): 
   }
   const repair = new BlobRepair({
     options: { alarms: new Alarms(silentLogger), logStart: () => 0 },
+    scanner: { scanned: 0 },
     labels: { all: [{ id: 'blob' }], chunks: [] },
     files: { dataBlobs: [], verify, folder: { scrub: async () => {} } },
   } as never);
@@ -34,4 +35,26 @@ test('the scrubber pauses a hundred times as long as its last pass took', async 
 
 test("one stalled read does not delay the scrubber's next pass by minutes", async (context) => {
   assert.equal(Math.round(await pauseAfter(context, [10_000])), 12_000);
+});
+
+test('the pauses grow to a minute while the log stands still, and are short again once it has grown', async (context) => {
+  context.mock.method(systemClock, 'now', () => 0);
+  const timers = context.mock.method(systemClock, 'setTimer', () => () => {});
+  const scanner = { scanned: 0 };
+  const repair = new BlobRepair({
+    options: { alarms: new Alarms(silentLogger), logStart: () => 0 },
+    scanner,
+    labels: { all: [], chunks: [] },
+    files: { dataBlobs: [], folder: { scrub: async () => {} } },
+  } as never);
+  const seconds: number[] = [];
+  for (const scanned of [0, 0, 0, 0, 0, 0, 1, 1]) {
+    await setImmediate();
+    const [millis, nextPass] = timers.mock.calls.at(-1)!.arguments;
+    seconds.push(millis! / 1000);
+    scanner.scanned = scanned;
+    nextPass!();
+  }
+  repair.stop();
+  assert.deepEqual(seconds, [2, 4, 8, 16, 32, 60, 60, 2]);
 });

@@ -55,10 +55,10 @@ import { RepairRounds } from './repair-rounds.ts';
 
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 /**
- * A pass of the scrubber reads every blob once. The pause after a pass is MIN_SCRUB_PAUSE_MILLIS plus 100 times the
- * duration of the pass, but at most MAX_SCRUB_PAUSE_MILLIS.
+ * A pass of the scrubber reads every blob once. The pause after a pass is a base plus 100 times the duration of the
+ * pass, but at most MAX_SCRUB_PAUSE_MILLIS. The base is `min`, and doubles up to `idle` while the log stands still.
  */
-const MIN_SCRUB_PAUSE_MILLIS = 2000;
+const BASE_SCRUB_PAUSE_MILLIS = { min: 2000, idle: 60_000 };
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 /**
  * The time allowed for one read of the scrubber, on top of the time for its bytes. Only the allowed time counts towards
@@ -132,6 +132,8 @@ export class BlobRepair {
   readonly #store: RepairParts;
   readonly #links: Peers;
   #cancelScrub = (): void => {};
+  /** How far the log had been scanned after the scrubber's last pass, and the base of the pause that followed. */
+  #lastScrub: { readonly scanned: number; readonly baseMillis: number } | null = null;
   /** The holder of the pins on the chunks of `missingObjects`. */
   #pinHolder = {};
 
@@ -469,7 +471,11 @@ export class BlobRepair {
     if (!hasFailed) options.alarms.clear(FAILING_JOB, key);
     if (this.rounds.signal.aborted) return;
     const passMillis = Math.min(maxMillis, systemClock.now() - since);
-    const pause = Math.min(MAX_SCRUB_PAUSE_MILLIS, MIN_SCRUB_PAUSE_MILLIS + 100 * passMillis);
+    const { scanned } = this.#store.scanner;
+    const { min, idle } = BASE_SCRUB_PAUSE_MILLIS;
+    const baseMillis = scanned === this.#lastScrub?.scanned ? Math.min(idle, 2 * this.#lastScrub.baseMillis) : min;
+    this.#lastScrub = { scanned, baseMillis };
+    const pause = Math.min(MAX_SCRUB_PAUSE_MILLIS, baseMillis + 100 * passMillis);
     this.#cancelScrub = systemClock.setTimer(pause, () => void this.#scrub());
   }
 }
