@@ -22,27 +22,35 @@ interface Watched {
   readonly machines?: { readonly alarms: readonly Alarm[] } | undefined;
 }
 
-/** The polling interval for changes that raise no notification, such as a silent leader or an expired alarm. */
+/**
+ * The polling interval for changes that raise no notification: an alarm may expire, a deploy may wait for something
+ * else, and a node without a worker has nobody to announce its members. A healthy node with a worker is not polled.
+ */
 const CHECK_MILLIS = 1000;
 
 /** Calls `report` with the current view (leader, members, alarms and code) whenever it changes, until the thread ends. */
 export function watchServers(servers: Watched, report: (view: View) => void): void {
   let reported = EMPTY_VIEW;
   let isScheduled = false;
+  let isCheckDue = false;
   const code = new CodeWatch(() => changed());
   const compare = (): void => {
     isScheduled = false;
     const view = { ...viewOf(servers, reported), code: code.current(servers.worker) };
     if (!isDeepStrictEqual(view, reported)) report(view);
     reported = view;
+    const isSettled = view.leader !== null && view.alarms.length === 0 && (view.code?.state ?? 'running') === 'running';
+    if (isSettled || isCheckDue) return;
+    isCheckDue = true;
+    idleClock.setTimer(CHECK_MILLIS, check);
   };
   const changed = (): void => {
     if (!isScheduled) systemClock.afterThis(compare);
     isScheduled = true;
   };
   const check = (): void => {
+    isCheckDue = false;
     changed();
-    idleClock.setTimer(CHECK_MILLIS, check);
   };
   onChange(changed);
   servers.started.then(changed, changed);

@@ -27,6 +27,7 @@ import { Alarms } from '../../src/base/alarms/alarms.ts';
 import { type Bound, BoundAlarms } from '../../src/base/alarms/bounds.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { checkArgument } from '../../src/base/options.ts';
+import { Wakeups } from '../../src/base/periodic-task.ts';
 import { defineMachine } from '../../src/machine.ts';
 import { BOUNDS } from '../../src/net/status/service-checks.ts';
 import type { StateMachine } from '../../src/node/machine/contract.ts';
@@ -148,7 +149,7 @@ function withTimers(): readonly Bound[] {
 async function memoryBounds(...shares: readonly number[]): Promise<readonly Bound[]> {
   const measureBounds = async () => ({ ofKernel: [], ofMachine: [] });
   const host = { memory: { share: 0, limitBytes: 1000 }, deployMemory: { used: 0, limit: 160 }, measureBounds };
-  const options = { loggedClock: { now: () => NOW } };
+  const options = { loggedClock: { now: () => NOW }, wakeups: new Wakeups() };
   const worker = { host, options, alarms: new Alarms(silentLogger), driver: { applied: 0, core: {} } };
   const watch = new BoundsWatch(worker as unknown as RunningWorker, () => []);
   watch.stop();

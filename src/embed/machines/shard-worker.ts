@@ -9,6 +9,7 @@ import { MessageChannel, parentPort, workerData } from 'node:worker_threads';
 import { MACHINE_RUNTIME } from '../../apps/typed/runtime/bundle.ts';
 import { announceChange, nextChange, untilHolds } from '../../base/changes.ts';
 import { systemClock } from '../../base/clock.ts';
+import { REST_MILLIS } from '../../base/periodic-task.ts';
 import { causeOfImport } from '../../base/shortage.ts';
 import { addressOf } from '../../net/address.ts';
 import { adoptSocket } from '../../net/moved-socket.ts';
@@ -104,7 +105,7 @@ async function reportReadiness(target: CallTarget): Promise<void> {
       if (notReady === null) announceChange(); // the view learns the running code only from a ready worker
     }
     reported = notReady;
-    if (notReady === null) await nextChange(CHECK_MILLIS);
+    if (notReady === null) await nextChange(REST_MILLIS);
     else {
       // The reason may have numbers that change all the time, so a new reason is reported only after an interval.
       const reportAt = systemClock.now() + CHECK_MILLIS;

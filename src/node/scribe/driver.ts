@@ -17,6 +17,8 @@ import type { NativeLink } from '../../base/addon/addon.ts';
 import type { Clock } from '../../base/clock.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { EventQueue } from '../../base/event-queue.ts';
+import type { Wakeups } from '../../base/periodic-task.ts';
+import { schedule } from '../../base/scheduler.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import { assert } from '../../core/assert.ts';
 import type {
@@ -71,6 +73,8 @@ export interface ScribeDriverOptions {
   failed(error: unknown): void;
   /** Called when a good copy of the damaged entries `from` to `to` has become durable. */
   repaired(from: number, to: number): void;
+  /** Wakes the log's background jobs at each step of the core, and when `isFollowingNatively` has become false. */
+  readonly wakeups?: Wakeups;
 }
 
 export class ScribeDriver {
@@ -94,6 +98,7 @@ export class ScribeDriver {
   #stopped = false;
   /** How long the current grant lasts without a renewal; null if there is no grant. */
   #grantedMillis: number | null = null;
+  #renewedAt = 0;
   #cancelRenewal: (() => void) | null = null;
   #whyNoFastPath: string | null = null;
   /** The configuration that was current at the last call of `#wantPeers`; null before the first call. */
@@ -134,6 +139,13 @@ export class ScribeDriver {
     return this.#grantedMillis !== null;
   }
 
+  /** True if the fast path has the leader's link, and the leader was on time at the last renewal of the grant. */
+  get isFollowingNatively(): boolean {
+    const { following } = this.#core;
+    if (following === null || !this.isGranted) return false;
+    return this.#renewedAt - following.lastMessageAt < following.leaderTimeoutMillis;
+  }
+
   /**
    * Why the last attempt to start the fast path failed; null if it did not fail. After a failure, the core handles all
    * messages.
@@ -153,6 +165,7 @@ export class ScribeDriver {
     if (event.kind === 'message' && 'batches' in event.message && event.message.batches.some(isStub)) return;
     if (this.#stopped || !this.#events.push(event)) return;
     if (this.#stopped) return;
+    this.#options.wakeups?.wake();
     this.#timer.want(this.#core.wakeAt);
     this.#grant();
     this.#serveReaders();
@@ -186,13 +199,18 @@ export class ScribeDriver {
   }
 
   #renewLater(grantedMillis: number): void {
-    this.#cancelRenewal ??= this.#options.clock.setTimer(grantedMillis / RENEWALS_IN_TIMEOUT, () => {
+    const { clock, timing } = this.#options;
+    // The longer timeout of an idle leader needs no greater margin than the usual timeout.
+    const marginMillis = Math.min(grantedMillis, timing.electionTimeoutMinMillis) * (1 - 1 / RENEWALS_IN_TIMEOUT);
+    this.#cancelRenewal ??= schedule(clock, Math.round(grantedMillis - marginMillis), () => {
       this.#cancelRenewal = null;
       // An idle leader announces a longer timeout, and its grant then needs fewer renewals.
       this.#grantedMillis &&= this.#core.following?.leaderTimeoutMillis ?? this.#grantedMillis;
+      this.#renewedAt = clock.now();
       this.#renew();
       if (this.#grantedMillis !== null) this.#renewLater(this.#grantedMillis);
       this.#options.fastPath!.moved();
+      if (!this.isFollowingNatively) this.#options.wakeups?.wake();
     });
   }
 

@@ -16,6 +16,7 @@
 
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { type Rest, Wakeups } from '../../base/periodic-task.ts';
 import type { Peer, ScribeOptions, ScribeStart } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { isNonVoter, membersOf, votersOf } from '../../core/quorum.ts';
@@ -102,6 +103,8 @@ export class ScribeLog implements HostedLog {
   readonly #knowsAddress: boolean;
   readonly #holds = new Holds(systemClock);
   readonly #readiness = new ScribeReadiness();
+  /** The jobs that look for a missing leader rest while the fast path hears from one. */
+  readonly #rest: Rest = { wakeups: new Wakeups(), isAllowed: () => this.#driver.isFollowingNatively };
   /**
    * The addresses that this log dials: scribes to read entries from, and workers that must be told that this scribe has
    * moved to a new address (worker-search.ts).
@@ -320,6 +323,7 @@ export class ScribeLog implements HostedLog {
       start,
       timing: this.#timing,
       clock: systemClock,
+      wakeups: this.#rest.wakeups,
       send: (to, message) => this.#send(to, message),
       fastPath: {
         store: this.#store,
@@ -450,6 +454,7 @@ export class ScribeLog implements HostedLog {
     const { identity, directory, metrics } = this.#host;
     return new WorkerSearch({
       access: this.#access,
+      rest: this.#rest,
       storageUuid: identity.storageUuid,
       address: () => this.#host.reachedAt,
       configuration: () => this.#driver.configurations.configuration,
@@ -466,6 +471,7 @@ export class ScribeLog implements HostedLog {
       access: this.#access,
       alarms: this.#host.metrics.alarms,
       own: () => ({ scribeId, storageUuid, address: this.#host.reachedAt }),
+      rest: this.#rest,
       contacts,
       known: knownScribes,
       hasCurrentCommit: () => {

@@ -10,7 +10,7 @@
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import { FENCED_SCRIBE } from '../../base/alarms/kinds.ts';
-import { PeriodicTask } from '../../base/periodic-task.ts';
+import { PeriodicTask, type Rest } from '../../base/periodic-task.ts';
 import { withAddress } from '../../core/membership.ts';
 import { peerAddressesOf } from '../../core/quorum.ts';
 import type { Configuration, ScribeMember } from '../../core/types.ts';
@@ -23,6 +23,8 @@ const POLL_MILLIS = 1000;
 export interface Stalling {
   readonly access: Access;
   readonly alarms: Alarms;
+  /** Allows a rest only while this scribe hears from a leader whose commit it has. */
+  readonly rest: Rest;
   /** This scribe, with the address at which it can be reached now. */
   own(): ScribeMember;
   /** The addresses at which other scribes may run, whatever the configuration says. */
@@ -50,6 +52,7 @@ export class StallWatch {
       POLL_MILLIS,
       async () => void (await Promise.all([this.#findScribes(), this.#askLeader()])),
       () => {},
+      { rest: { ...stalling.rest, isAllowed: () => stalling.rest.isAllowed() && this.#isAtRest } },
     );
   }
 
@@ -74,6 +77,10 @@ export class StallWatch {
   stop(): void {
     this.#task.stop();
     this.#peers.close();
+  }
+
+  get #isAtRest(): boolean {
+    return this.#met.length === 0 && !this.#wasSilent;
   }
 
   async #findScribes(): Promise<void> {

@@ -4,11 +4,12 @@
  * for all logs of the scribe.
  */
 import { systemClock } from '../../base/clock.ts';
+import { schedule } from '../../base/scheduler.ts';
 import { type PeerKey, workerKey } from '../../core/messages.ts';
 import type { Links } from '../../net/links/links.ts';
 
 /** How often to check whether the time of day has jumped. Node.js has no event for a change of the system clock. */
-const POLL_MILLIS = 250;
+const POLL_MILLIS = 200;
 /** If the clock has jumped by at least this much, the new time is sent immediately. */
 const STEP_MILLIS = 100;
 /** The time is sent this often even without a jump, because clocks drift and the last message may have been delayed. */
@@ -39,7 +40,7 @@ export class TimeSignal {
   }
 
   #poll(): void {
-    this.#cancel = systemClock.setTimer(POLL_MILLIS, () => this.#poll());
+    this.#cancel = schedule(systemClock, POLL_MILLIS, () => this.#poll());
     const at = systemClock.now();
     const wallMillis = systemClock.wallMillis();
     const elapsed = at - this.#lastSent.at;

@@ -4,7 +4,7 @@
  * knew before the move. The leader then writes the new address into the configuration, which ends the search.
  */
 
-import { systemClock } from '../../base/clock.ts';
+import { PeriodicTask, type Rest } from '../../base/periodic-task.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { LoggedConfiguration, StorageUuid, WorkerIdentity } from '../../core/types.ts';
 import { Peers } from '../../net/rpc/peers.ts';
@@ -20,6 +20,8 @@ const POLLS_BEFORE_SEARCH = 5;
 
 export interface Searching {
   readonly access: Access;
+  /** Allows a rest only while this scribe hears from a leader. */
+  readonly rest: Rest;
   readonly storageUuid: StorageUuid;
   /** `host:port` at which this scribe can be reached now. */
   address(): string;
@@ -36,7 +38,7 @@ export interface Searching {
 export class WorkerSearch {
   readonly #searching: Searching;
   readonly #peers: Peers;
-  #cancel = (): void => {};
+  #polls: PeriodicTask | null = null;
   /** The number of consecutive polls that found this scribe at a new address and without a leader. */
   #failedSearches = 0;
   /** True while this scribe dials workers itself. */
@@ -50,21 +52,19 @@ export class WorkerSearch {
 
   /** Starts polling. Call this once the port is open, because only then is the scribe's own address known. */
   start(): void {
-    this.#cancel = this.#later();
+    const { rest } = this.#searching;
+    this.#polls = new PeriodicTask(
+      POLL_MILLIS,
+      () => this.#poll(),
+      () => {},
+      { rest },
+    );
   }
 
   stop(): void {
     this.#stopped = true;
     this.#peers.close();
-    this.#cancel();
-  }
-
-  #later(): () => void {
-    return systemClock.setTimer(POLL_MILLIS, () => {
-      void this.#poll().then(() => {
-        if (!this.#stopped) this.#cancel = this.#later();
-      });
-    });
+    this.#polls?.stop();
   }
 
   async #poll(): Promise<void> {

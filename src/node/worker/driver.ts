@@ -16,6 +16,7 @@ import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { EventQueue } from '../../base/event-queue.ts';
 import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
+import type { Wakeups } from '../../base/periodic-task.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
 import { assert } from '../../core/assert.ts';
 import type { Anomaly, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
@@ -90,6 +91,8 @@ interface WorkerDriverOptions {
    * whenever entries were applied.
    */
   changed?(): void;
+  /** Wakes the worker's background jobs after each step, except for the heartbeats of an idle log and their answers. */
+  readonly wakeups?: Wakeups;
 }
 
 /**
@@ -113,6 +116,15 @@ export interface DriverObserver {
 }
 
 const NOBODY: Reader = { resolve() {}, reject() {} };
+
+/** True for the events that never end on an idle log. A follower's timer fires only if its leader has fallen silent. */
+function isHeartbeat(event: WorkerEvent, core: WorkerCore): boolean {
+  if (event.kind === 'tick') return core.role === 'leader';
+  if (event.kind !== 'message') return false;
+  const { message } = event;
+  if (message.kind === 'append') return message.batches.length === 0 && message.commit <= core.commit;
+  return message.kind === 'appendReply';
+}
 
 const BATCH_HOOKS = ['committed', 'verify', 'applied'] as const;
 type BatchHook = (typeof BATCH_HOOKS)[number];
@@ -152,6 +164,7 @@ export class WorkerDriver {
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     if (effects.changed || effects.changes.length > 0 || event.kind === 'linkUp' || event.kind === 'linkDown')
       for (const observer of this.#observers) observer.stepped?.(effects, event);
+    if (effects.changed || effects.commits.length > 0 || !isHeartbeat(event, this.#core)) this.#options.wakeups?.wake();
     if (this.#awaitingStep.length > 0) this.#wakeAwaiting();
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
   });
@@ -228,6 +241,11 @@ export class WorkerDriver {
   get canPropose(): boolean {
     return !this.#stopped && this.#core.canPropose && this.#events.isEmpty;
   }
+  /** True if this worker leads, or has heard from its leader within the time that the leader has announced. */
+  get isLeaderOnTime(): boolean {
+    const { role, heard } = this.#core;
+    return role === 'leader' || this.#clock.now() - heard.at < heard.leaderTimeoutMillis;
+  }
   get holdsLease(): boolean {
     return this.#core.holdsLease(this.#clock.now());
   }
@@ -282,7 +300,7 @@ export class WorkerDriver {
     if (isOffer && !this.isServing) return; // decline the leadership: another worker may be able to serve
     if (this.#stopped || !this.#events.push(event)) return;
     this.#flush();
-    if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
+    if (!this.#stopped) this.#timer.moveTo(this.#core.wakeAt);
   }
 
   /**
@@ -417,6 +435,7 @@ export class WorkerDriver {
     for (const observer of this.#observers) observer.stopped?.(gone);
     this.#wakeAwaiting();
     this.#transferred(false);
+    this.#options.wakeups?.wake();
     announceChange();
   }
 

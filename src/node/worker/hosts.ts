@@ -90,9 +90,9 @@ class ThreadHost extends MachineHost implements StateHost {
 
   begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void {
     const { options, peers, learners, signal, alarms, transferLeadership } = worker;
-    const { log } = options;
+    const { log, wakeups } = options;
     this.observer = services;
-    const memory = new MemoryWatch({ peers, log, alarms, host: this, learners, transferLeadership });
+    const memory = new MemoryWatch({ peers, log, alarms, wakeups, host: this, learners, transferLeadership });
     signal.addEventListener('abort', () => memory.stop());
     // Hash a restored state immediately, so that the status shows its digest even if the log stays idle. A failure can
     // be ignored here: it means that the thread has died, which is reported as a crash.

@@ -305,6 +305,7 @@ export class WorkerIncarnation {
       random,
       loggedClock: this.#options.loggedClock,
       links: this.#links,
+      wakeups: this.#options.wakeups,
       showConfiguration: (to) => this.#showConfiguration(to),
       failed: (cause) => void this.#end(cause, 0),
       outdated: (index) => {

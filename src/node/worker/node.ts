@@ -29,6 +29,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
 import { LoggedClock } from '../../base/logged-clock.ts';
 import { checkArgument } from '../../base/options.ts';
+import { Wakeups } from '../../base/periodic-task.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
 import { retry } from '../../base/shortage.ts';
 import { assert, onAssertionFailure } from '../../core/assert.ts';
@@ -174,6 +175,7 @@ export class WorkerNode implements LogService {
   #lastRequired: readonly string[] = [];
   readonly #forwarding: ForwardingClients;
   readonly #readiness: Readiness;
+  readonly #wakeups = new Wakeups();
   readonly #crashes = new CrashHistory();
   readonly #crashLoop: CrashLoop;
   readonly #poison: PoisonEntries;
@@ -289,7 +291,11 @@ export class WorkerNode implements LogService {
         throw error;
       });
       node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
-      node.#readiness.start(() => node.#crashes.replayFile?.ready(systemClock.now()));
+      node.#readiness.start(() => node.#crashes.replayFile?.ready(systemClock.now()), {
+        wakeups: node.#wakeups,
+        // An engine may fail without any event in the driver.
+        isAllowed: () => node.#current?.driver?.isLeaderOnTime === true && node.#current.host.copy === null,
+      });
       node.metrics.start();
       return node;
     } catch (error) {
@@ -700,6 +706,7 @@ export class WorkerNode implements LogService {
       metrics: this.metrics,
       service: this,
       readiness: this.#readiness,
+      wakeups: this.#wakeups,
       needs: this.#needs,
       isDormant: this.#isDormant,
       listing: () => this.listing,

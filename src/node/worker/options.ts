@@ -19,6 +19,7 @@ import {
   rule,
   TEXT,
 } from '../../base/options.ts';
+import type { Wakeups } from '../../base/periodic-task.ts';
 import { REPLACE_AFTER_MILLIS } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
@@ -150,6 +151,8 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   /** The limits for batches. The fields of this object may change while the worker runs. */
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;
+  /** Wakes the background jobs that rest while the worker is idle. Shared by all incarnations. */
+  readonly wakeups: Wakeups;
   readonly readiness: Pick<
     Readiness,
     'whyNot' | 'settledIndex' | 'plannedStops' | 'isClusterStopping' | 'logFailedWork'

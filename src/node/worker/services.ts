@@ -80,7 +80,10 @@ export class Services {
       needed: () => this.#listRunning(),
     };
     const failure = 'the worker cannot check its services';
-    this.#alarmChecks = periodicJob(worker.alarms, failure, CHECK_ALARMS_MILLIS, async () => this.#checkAlarms());
+    this.#alarmChecks = periodicJob(worker.alarms, failure, CHECK_ALARMS_MILLIS, async () => this.#checkAlarms(), {
+      wakeups: options.wakeups,
+      isAllowed: () => this.#running.length === 0,
+    });
     this.#admission = new Admission({
       clock: systemClock,
       outcomes: options.metrics.proposals,
@@ -133,6 +136,7 @@ export class Services {
 
   #listRunning(): void {
     this.#running = this.#all.filter(({ isDormant }) => !isDormant);
+    this.#worker.options.wakeups.wake();
     const leads = this.#worker.driver.core.role === 'leader';
     if (leads && this.#running.some((service) => service.mayHave('outOfLineValues'))) this.#outOfLineSpace.prepare();
   }
@@ -196,8 +200,10 @@ export class Services {
     });
   }
 
-  measureBounds(): readonly Bound[] {
-    return this.#running.flatMap((service) => service.measureBounds());
+  /** Returns null if no running service has the hook `measureBounds`. */
+  measureBounds(): readonly Bound[] | null {
+    const measured = this.#running.filter(({ hooks }) => hooks === null || hooks.measureBounds !== undefined);
+    return measured.length === 0 ? null : measured.flatMap((service) => service.measureBounds());
   }
 
   metrics(): readonly Metric[] {

@@ -5,6 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import { Wakeups } from '../../../src/base/periodic-task.ts';
 import { WriteThrottle } from '../../../src/node/worker/proposals/write-throttle.ts';
 import { SnapshotScheduler } from '../../../src/node/worker/snapshots/scheduler.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
@@ -57,20 +58,18 @@ test('the lower of two limits applies, and the end of one limit leaves the other
 
 describe('the snapshot scheduler', () => {
   const BOUND = 64 * 2 ** 20;
+  const clock = new ManualClock();
 
   /** Fakes a leader that has no snapshot. A snapshot that the scheduler orders never finishes. */
   function lead(context: TestContext) {
-    context.mock.timers.enable({ apis: ['setTimeout'] });
-    context.mock.method(systemClock, 'setTimer', (millis: number, callback: () => void) => {
-      const timer = setTimeout(callback, millis);
-      return () => clearTimeout(timer);
-    });
+    context.mock.method(systemClock, 'now', () => clock.now());
+    context.mock.method(systemClock, 'setTimer', (millis: number, run: () => void) => clock.setTimer(millis, run));
     const limit = context.mock.fn();
     const order = context.mock.fn(() => new Promise(() => {}));
     const core = { role: 'leader', missingEntry: null, commit: 0, tail: { index: 0 } };
     const driver = { core, committedBytes: 0, tally: { replayBytes: 0 }, throttle: { limit } };
     const around = { peers: { scribes: async () => [] }, members: {}, alarms: new Alarms(silentLogger) };
-    const options = { poison: { skippedIn: () => undefined } };
+    const options = { poison: { skippedIn: () => undefined }, wakeups: new Wakeups() };
     const snapshots = { status: { failures: 0, logBytes: BOUND }, takeSmall: async () => null, order };
     const scheduler = new SnapshotScheduler(
       { driver, host: { copy: null, applyMillis: 0 }, options, ...around } as never,
@@ -80,7 +79,8 @@ describe('the snapshot scheduler', () => {
     const commit = async (kind: 'outOfLineValues' | 'commands', bytes: number): Promise<void> => {
       driver.committedBytes += bytes;
       if (kind === 'commands') driver.tally.replayBytes += bytes;
-      context.mock.timers.tick(1000);
+      options.wakeups.wake();
+      clock.advance(1000);
       await setImmediate();
     };
     return { commit, limit: limit.mock, order: order.mock, alarms: around.alarms };

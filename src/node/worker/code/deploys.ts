@@ -103,10 +103,14 @@ export class Deploys {
     this.#worker = worker;
     this.#snapshots = snapshots;
     const failure = 'the worker cannot check whether new code needs to be deployed';
-    this.#polls = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
+    this.#polls = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll(), {
+      wakeups: worker.options.wakeups,
+      isAllowed: () => worker.host.isNamed && this.#wanted === null && !this.#mustStore,
+    });
     this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
       this.#stored = null;
       this.#signed = null;
+      worker.options.wakeups.wake();
     });
   }
 
@@ -232,7 +236,7 @@ export class Deploys {
     const { host, alarms, driver } = this.#worker;
     const failure = 'the worker cannot store the running code on the scribes';
     const key = this.#keyOf(host.code);
-    if ((key === this.#stored && key === this.#signed) || !this.#isInCharge) return alarms.clear(FAILING_JOB, failure);
+    if (!this.#mustStore) return alarms.clear(FAILING_JOB, failure);
     if (systemClock.now() < this.#storeAt) return;
     this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
     const store = async (): Promise<void> => {
@@ -241,6 +245,11 @@ export class Deploys {
       this.#signed = key;
     };
     await alarms.attempt(FAILING_JOB, failure, store).catch(() => {});
+  }
+
+  get #mustStore(): boolean {
+    const key = this.#keyOf(this.#worker.host.code);
+    return this.#isInCharge && (key !== this.#stored || key !== this.#signed);
   }
 
   get #place(): BundlePlace {

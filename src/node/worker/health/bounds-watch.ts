@@ -40,7 +40,8 @@ const FAILURE = 'the state machine cannot measure its bounds';
 
 export class BoundsWatch {
   readonly #worker: RunningWorker;
-  readonly #measureServices: () => readonly Bound[];
+  /** Returns null if no running service has bounds. */
+  readonly #measureServices: () => readonly Bound[] | null;
   readonly #stateAlarms: BoundAlarms;
   readonly #workerAlarms: BoundAlarms;
   readonly #polls: PeriodicTask;
@@ -48,13 +49,16 @@ export class BoundsWatch {
   #ofWorker: readonly Bound[] = [];
   /** The applied index at the start of the last measurement of the state; null before the first. */
   #measuredIndex: number | null = null;
-  #pollsSinceMeasured = 0;
+  /** The number of polls since an entry was applied. */
+  #idlePolls = 0;
+  /** True if the next poll may wait for an event. */
+  #isAtRest = false;
   /** The share of its memory that the state needed at each of the last polls. */
   #memoryShares: readonly number[] = [];
   /** The use of DEPLOY_MEMORY at each of the last polls. */
   #deployUses: readonly BoundUse[] = [];
 
-  constructor(worker: RunningWorker, measureServices: () => readonly Bound[]) {
+  constructor(worker: RunningWorker, measureServices: () => readonly Bound[] | null) {
     this.#worker = worker;
     this.#measureServices = measureServices;
     this.#stateAlarms = new BoundAlarms(worker.alarms, 'cluster');
@@ -63,6 +67,7 @@ export class BoundsWatch {
       POLL_MILLIS,
       () => this.poll(),
       () => {}, // The state machine has died or is overloaded. Other alarms report that.
+      { rest: { wakeups: worker.options.wakeups, isAllowed: () => this.#isAtRest } },
     );
   }
 
@@ -79,14 +84,17 @@ export class BoundsWatch {
   /** Measures what is due, and updates the alarms. */
   async poll(): Promise<void> {
     const { driver } = this.#worker;
-    this.#ofWorker = [...this.#measureMemory(), ...this.#measureDeployMemory(), ...this.#measureServices()];
+    const ofServices = this.#measureServices();
+    this.#ofWorker = [...this.#measureMemory(), ...this.#measureDeployMemory(), ...(ofServices ?? [])];
     this.#workerAlarms.update(this.#ofWorker);
     const index = driver.applied;
-    if (index !== this.#measuredIndex || ++this.#pollsSinceMeasured >= IDLE_POLLS) {
+    this.#idlePolls = index === this.#measuredIndex ? this.#idlePolls + 1 : 0;
+    if (this.#idlePolls % IDLE_POLLS === 0 || this.#isAtRest) {
       await this.#measureState();
       this.#measuredIndex = index;
-      this.#pollsSinceMeasured = 0;
     }
+    // The bound of the memory follows the last entry only after MEMORY_POLLS. A service's bounds may change at any time.
+    this.#isAtRest = this.#idlePolls >= MEMORY_POLLS && ofServices === null;
     this.#stateAlarms.update(this.#ofState, driver.core.role === 'leader');
   }
 

@@ -9,7 +9,7 @@ import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { Debounce } from '../../../base/debounce.ts';
 import type { Logger } from '../../../base/log.ts';
-import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import type { PeriodicTask, Wakeups } from '../../../base/periodic-task.ts';
 import type { Incarnation } from '../../../core/types.ts';
 import type { Peers } from '../../../net/rpc/peers.ts';
 import { isFull, memoryFull } from '../../../net/status/memory-full.ts';
@@ -30,6 +30,7 @@ export interface MemoryWatchOptions {
   readonly peers: Peers;
   readonly log: Logger;
   readonly alarms: Alarms;
+  readonly wakeups: Wakeups;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Returns the addresses of the other workers; empty unless this worker leads. */
   learners(): readonly string[];
@@ -46,7 +47,10 @@ export class MemoryWatch {
   constructor(options: MemoryWatchOptions) {
     this.#options = options;
     const failure = "the worker cannot watch its state machine's memory";
-    this.#polls = periodicJob(options.alarms, failure, POLL_MILLIS, () => this.#poll());
+    this.#polls = periodicJob(options.alarms, failure, POLL_MILLIS, () => this.#poll(), {
+      wakeups: options.wakeups,
+      isAllowed: () => !isFull(options.host.memory) && this.#debounce.isSettled,
+    });
   }
 
   stop(): void {

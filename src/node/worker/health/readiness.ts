@@ -1,12 +1,14 @@
 /**
  * Decides whether a worker is ready for clients. Readiness probes and the worker's status report the result. A worker
  * is ready if the cluster is available, commits make progress, and the worker keeps up with them. This file polls the
- * worker twice a second, and also logs the outages that it sees.
+ * worker twice a second, unless it is idle and healthy, and also logs the outages that it sees.
  */
 
+import { announceChange } from '../../../base/changes.ts';
 import { type Clock, systemClock } from '../../../base/clock.ts';
 import { Debounce } from '../../../base/debounce.ts';
 import type { Logger } from '../../../base/log.ts';
+import { PeriodicTask, type Rest } from '../../../base/periodic-task.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { EXCUSED_MILLIS, PlannedStops } from './planned-stops.ts';
 
@@ -32,7 +34,7 @@ export class Readiness {
   readonly #outages: OutageLog;
   /** Commit index and last log index, recorded every half second to see whether commits progress. Oldest first. */
   #seen: { readonly commit: number; readonly tail: number }[] = [];
-  #cancel: () => void = () => {};
+  #polls: PeriodicTask | null = null;
 
   constructor(readInput: () => ReadinessInput, log: Logger, clock = systemClock) {
     this.#readInput = readInput;
@@ -42,13 +44,18 @@ export class Readiness {
     this.#outages = new OutageLog(log, this.plannedStops);
   }
 
-  /** @param wasReady - Is called after each poll that has found the worker ready. */
-  start(wasReady = (): void => {}): void {
-    this.#cancel = this.#schedulePoll(wasReady);
+  /**
+   * @param wasReady - Is called after each poll that has found the worker ready.
+   * @param events - Wakes the polls, and says whether every change of the input would now come with such a wake-up.
+   */
+  start(wasReady = (): void => {}, events?: Rest): void {
+    const rest = events && { ...events, isAllowed: () => events.isAllowed() && this.#isSettled };
+    const poll = (): void => this.#poll(wasReady);
+    this.#polls = new PeriodicTask(POLL_MILLIS, poll, () => {}, { rest, clock: this.#clock });
   }
 
   stop(): void {
-    this.#cancel();
+    this.#polls?.stop();
   }
 
   /** Whether most scribes have just been stopped on purpose. Nothing can be stored on the scribes then. */
@@ -85,15 +92,20 @@ export class Readiness {
       : null;
   }
 
-  #schedulePoll(wasReady: () => void): () => void {
-    return this.#clock.setTimer(POLL_MILLIS, () => {
-      this.#cancel = this.#schedulePoll(wasReady);
-      const input = this.#readInput();
-      this.#outages.poll(input, this.#clock.now());
-      // Start the history afresh while the worker is unavailable, because it may not know the commit index then.
-      this.#seen = input.unavailableReason === null ? [...this.#seen, input].slice(-POLLS_ALLOWED) : [];
-      if (this.whyNot() === null) wasReady();
-    });
+  #poll(wasReady: () => void): void {
+    const input = this.#readInput();
+    this.#outages.poll(input, this.#clock.now());
+    // Start the history afresh while the worker is unavailable, because it may not know the commit index then.
+    this.#seen = input.unavailableReason === null ? [...this.#seen, input].slice(-POLLS_ALLOWED) : [];
+    if (this.whyNot() === null) wasReady();
+    announceChange(); // the worker may have caught up or lost its leader, which nothing else announces
+  }
+
+  /** True if further polls would find nothing new: all is well and logged, and the whole log has long been applied. */
+  get #isSettled(): boolean {
+    const { commit, tail, applied } = this.#readInput();
+    const isStill = this.#seen.length === POLLS_ALLOWED && this.#seen[0]!.commit === commit;
+    return isStill && tail === commit && applied === commit && this.#outages.isSettled;
   }
 }
 
@@ -116,6 +128,7 @@ class OutageLog {
   #leaderBefore: string | null = null;
   #polls = 0;
   #hasServed = false;
+  #reachesAll = false;
   readonly #plannedStops: PlannedStops;
   /** The storage uuids of the scribes whose planned stop was logged, and that have not returned. */
   readonly #stopped = new Set<string>();
@@ -127,8 +140,15 @@ class OutageLog {
     this.#plannedStops = plannedStops;
   }
 
+  /** True if the start is over, all scribes are reached, and no change waits to be logged. */
+  get isSettled(): boolean {
+    const all = [...this.#scribes.values(), this.#quorum, this.#unavailableReason, this.#leader];
+    return this.#polls > STARTING_POLLS && this.#reachesAll && all.every(({ isSettled }) => isSettled);
+  }
+
   poll(clusterView: ClusterView, now: number): void {
-    const { unavailableReason, leader } = clusterView;
+    const { unavailableReason, leader, scribes } = clusterView;
+    this.#reachesAll = scribes.every(({ isReached }) => isReached);
     const isEarly = ++this.#polls <= STARTING_POLLS;
     this.#hasServed ||= leader !== null && unavailableReason === null;
     this.#checkScribes(clusterView, now, isEarly);

@@ -61,5 +61,8 @@ export function watchLeaderPlacement(worker: RunningWorker, shard: number): Peri
     log.info({ to, leaderZone }, `transferring leadership ${where}`);
     await worker.transferLeadership(chosen);
   };
-  return periodicJob(alarms, `the worker cannot move the leadership ${where}`, POLL_MILLIS, poll);
+  return periodicJob(alarms, `the worker cannot move the leadership ${where}`, POLL_MILLIS, poll, {
+    wakeups: options.wakeups,
+    isAllowed: () => driver.core.role !== 'leader' || pollAt === Number.POSITIVE_INFINITY,
+  });
 }

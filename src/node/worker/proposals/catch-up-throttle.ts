@@ -117,6 +117,10 @@ class CatchUpThrottle {
     this.#worker = worker;
   }
 
+  get areAllUpToDate(): boolean {
+    return this.#paces.size === 0;
+  }
+
   async poll(): Promise<void> {
     let slowest = { scribeId: '', limit: Number.POSITIVE_INFINITY };
     try {
@@ -178,5 +182,8 @@ const bytesHeldBy = ({ logBytes, objects, dataBlobs }: ScribeStatus): number =>
 export function throttleForCatchUp(worker: RunningWorker): PeriodicTask {
   const throttle = new CatchUpThrottle(worker);
   const failure = 'the worker cannot tell whether a scribe is catching up';
-  return periodicJob(worker.alarms, failure, POLL_MILLIS, () => throttle.poll());
+  return periodicJob(worker.alarms, failure, POLL_MILLIS, () => throttle.poll(), {
+    wakeups: worker.options.wakeups,
+    isAllowed: () => throttle.areAllUpToDate,
+  });
 }

@@ -8,15 +8,15 @@
  * small, the live state can be copied instead, which is cheaper under a heavy load (small-state.ts).
  *
  * The log size at which a snapshot is due is called the threshold. It is the option `snapshotLogBytes`, or the size of
- * the last snapshot if that is larger. The scheduler polls once a second, but only some polls ask the scribes how large
- * their log is. Their answers also tell whether a log that stands still lacks space (`noSpace`).
+ * the last snapshot if that is larger. The scheduler polls once a second unless the log is idle, but only some polls ask
+ * the scribes how large their log is. Their answers also tell whether a log that stands still lacks space (`noSpace`).
  */
 
 import { SLOWED_WRITES } from '../../../base/alarms/kinds.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
-import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { type PeriodicTask, REST_MILLIS } from '../../../base/periodic-task.ts';
 import { isShortage } from '../../../base/shortage.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
@@ -30,8 +30,8 @@ import { SMALL_STATE_BYTES } from './small-state.ts';
 import type { Snapshots } from './snapshots.ts';
 
 const POLL_MILLIS = 1000;
-/** The scribes are asked for the size of their log at least once in this many polls. */
-const POLLS_BETWEEN = 10;
+/** The first poll after this time asks the scribes for the size of their log. So does each poll of an idle leader. */
+const ASK_MILLIS = REST_MILLIS - POLL_MILLIS;
 /** The scribes are asked sooner if this fraction of `snapshotLogBytes` was committed since they were last asked. */
 const ASK_FRACTION = 1 / 8;
 /** How long the scribes get to repair a damaged snapshot from each other's copies, before a new snapshot is taken. */
@@ -75,7 +75,7 @@ export class SnapshotScheduler {
   readonly #repeated: PeriodicTask;
   /** The driver's `committedBytes` when the scribes were last asked; null if they are to be asked at the next poll. */
   #bytesWhenAsked: number | null = null;
-  #polls = 0;
+  #askedAt = Number.NEGATIVE_INFINITY;
   /** The driver's `committedBytes` at the last poll. */
   #bytesAtLastPoll = 0;
   /** The last index of the log at the previous poll. */
@@ -97,7 +97,10 @@ export class SnapshotScheduler {
     this.#worker = worker;
     this.#snapshots = snapshots;
     const failure = 'the worker cannot tell whether a snapshot is due';
-    this.#repeated = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
+    this.#repeated = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll(), {
+      wakeups: worker.options.wakeups,
+      isAllowed: () => this.#isSettled,
+    });
   }
 
   /** True while some worker rebuilds the state from the log for a due snapshot, which is slow under a heavy load. */
@@ -119,6 +122,7 @@ export class SnapshotScheduler {
   /** Makes the next poll ask the scribes. Call this when their disks may be short of space. */
   askSoon(): void {
     this.#bytesWhenAsked = null;
+    this.#worker.options.wakeups.wake();
   }
 
   /** Takes a snapshot now, whether or not one is due. A leader delegates the work to another worker if it can. */
@@ -141,6 +145,15 @@ export class SnapshotScheduler {
   get #isRebuilt(): boolean {
     const { host } = this.#worker;
     return host.copy === null && !host.canFreeze;
+  }
+
+  /** True if no entry waits for its commit, no snapshot has failed or is lost, and the last writes have been counted. */
+  get #isSettled(): boolean {
+    const { core, committedBytes } = this.#worker.driver;
+    const isCounted = (this.#bytesWhenAsked ?? committedBytes) === committedBytes;
+    return (
+      core.commit === core.tail.index && isCounted && this.#snapshots.status.failures === 0 && this.#lostSince === null
+    );
   }
 
   async #poll(): Promise<void> {
@@ -193,9 +206,10 @@ export class SnapshotScheduler {
     const { committedBytes } = this.#worker.driver;
     const isStalled = this.#stalledAt !== null; // the disks may be full
     const hasGrown = this.#bytesWhenAsked === null || committedBytes - this.#bytesWhenAsked > ASK_FRACTION * bound;
-    if (++this.#polls < POLLS_BETWEEN && !hasGrown && !isStalled) return false;
+    const now = systemClock.now();
+    if (now - this.#askedAt < ASK_MILLIS && !hasGrown && !isStalled) return false;
     this.#bytesWhenAsked = committedBytes;
-    this.#polls = 0;
+    this.#askedAt = now;
     return true;
   }
 
