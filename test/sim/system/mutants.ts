@@ -12,6 +12,7 @@ import { FROZEN_MUTANTS } from './frozen-scenario.ts';
 import { GATHERING_MUTANTS } from './gathering-scenario.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { HOLD_MUTANTS } from './hold-scenarios.ts';
+import { IDLE_MUTANTS } from './idle-scenario.ts';
 import { NODE_MUTANTS } from './node-mutants.ts';
 import { QUEUE_MUTANTS } from './queue-scenario.ts';
 import { REPLAY_MUTANTS } from './replay-mutants.ts';
@@ -52,6 +53,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...START_MUTANTS,
   ...HOLD_MUTANTS,
   ...GATHERING_MUTANTS,
+  ...IDLE_MUTANTS,
   ...CONTRACT_MUTANTS,
   ...FROZEN_MUTANTS,
   ...SMALL_STATE_MUTANTS,

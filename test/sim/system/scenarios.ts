@@ -22,6 +22,7 @@ import { gatheredLog } from './gathering-scenario.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { heldLogs, placedShard } from './hold-scenarios.ts';
+import { idleWorkers } from './idle-scenario.ts';
 import { POISON, sourceOf } from './ledger.ts';
 import {
   bulkLogs,
@@ -580,6 +581,7 @@ export const SCENARIOS = {
   heldLogs,
   logContract,
   gatheredLog,
+  idleWorkers,
   placedShard,
   frozenSnapshots,
   busySmallState,

@@ -21,6 +21,8 @@ export class Process {
   readonly random: Random;
   /** While true, no frame reaches this process or leaves it. */
   isCutOff = false;
+  /** How many timers have woken this process. */
+  firedTimers = 0;
   /** The major version of its Node.js. */
   readonly nodeMajor: number;
   readonly runtimesAhead: number;
@@ -175,6 +177,7 @@ class Timer {
     this.#owner.after(this.#millis, () => {
       if (this.#isClosed || round !== this.#round) return;
       if (this.#isRepeated) this.refresh();
+      this.#owner.firedTimers += 1;
       this.#callback();
     });
     return this;
