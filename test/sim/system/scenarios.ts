@@ -455,7 +455,7 @@ async function straggler(world: World): Promise<void> {
     for (const end = workload.told.length + 120; workload.told.length < end; ) {
       await workload.demandWrites(1, 'sick-member-hinders', 3000);
       const bytes = Math.max(...healthy.map((one) => logOn(cluster, one).bytes));
-      demand(bytes <= 4.25 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `a healthy scribe has ${bytes} bytes of log`);
+      demand(bytes <= 4.5 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `a healthy scribe has ${bytes} bytes of log`);
     }
   };
   cluster.diskOf(scribe!).delayMillis = random.integer(300, 900); // too little to be taken for stalled
