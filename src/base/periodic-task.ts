@@ -56,7 +56,13 @@ export class PeriodicTask {
   #isResting = false;
   #isStopped = false;
 
-  /** The first run starts within `millis`. If a run rejects, `failed` gets the error, and the runs continue. */
+  /**
+   * Each run starts at most `millis` after the end of the last, and up to half a second sooner, so that the tasks of a
+   * thread wake it together. If a run rejects, `failed` gets the error, and the runs continue.
+   */
+  constructor(millis: number, task: () => Promise<void>, failed: (error: unknown) => void);
+  /** @internal */
+  constructor(millis: number, task: () => Promise<void> | void, failed: (error: unknown) => void, options: TaskOptions);
   constructor(
     millis: number,
     task: () => Promise<void> | void,
