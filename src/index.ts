@@ -13,6 +13,7 @@ export type { ShardOptions } from './apps/typed/shard-options.ts';
 export type { TimerStats, TimersStatus } from './apps/typed/timers/status.ts';
 export type { NativeReadStats } from './base/addon/values.ts';
 export type { Bound } from './base/alarms/bounds.ts';
+export { CallWindow } from './base/call-window.ts';
 export type { Clock } from './base/clock.ts';
 export * from './base/errors.ts';
 export type { Logger } from './base/log.ts';
@@ -94,7 +95,6 @@ export type {
   IndexedConfiguration,
   ObjectsStatus,
   ScribeStatus,
-  SettingsStatus,
   ShardSummary,
   SnapshotsStatus,
   WorkerStatus,
@@ -145,5 +145,4 @@ export type {
   ReadableLog,
   SavedSnapshot,
 } from './storage/log.ts';
-export type { Settings } from './wire/client-protocol.ts';
 export type { Chunk, Snapshot } from './wire/snapshot.ts';

@@ -16,6 +16,7 @@ export type {
   RecoveryReport,
   Repaired,
 } from './base/addon/values.ts';
+export { CallWindow } from './base/call-window.ts';
 export * from './base/errors.ts';
 export type { BackupOptions } from './storage/backup.ts';
 export { DurableLog, type DurableLogStats } from './storage/durable-log.ts';

@@ -603,24 +603,6 @@ Napi::Value NativeJournal::Damage(const Napi::CallbackInfo& info) {
   return ToArray(info.Env(), journal_ == nullptr ? final_.damage : journal_->Damage());
 }
 
-// JavaScript: limitBlocks({ maxBlockBytes, blocksInFlight }). An omitted limit returns to the value with which the
-// journal was opened. Returns the limits that are now in effect.
-Napi::Value NativeJournal::LimitBlocks(const Napi::CallbackInfo& info) {
-  const Napi::Env env = info.Env();
-  if (!CheckOpen(env)) return env.Undefined();
-  if (!info[0].IsObject()) return Throw(env, BadArgument("limits must be an object"));
-  size_t bytes = options_.max_block_bytes;
-  uint32_t blocks = options_.blocks_in_flight;
-  if (Status status = ReadBlockLimits(info[0].As<Napi::Object>(), &bytes, &blocks); !status.ok()) {
-    return Throw(env, status);
-  }
-  journal_->LimitBlocks(bytes, blocks);
-  Napi::Object limits = Napi::Object::New(env);
-  limits["maxBlockBytes"] = ToNumber(env, RoundUp(bytes, kMaxAlignment));
-  limits["blocksInFlight"] = ToNumber(env, journal_->stats().blocks_in_flight);
-  return limits;
-}
-
 Napi::Value NativeJournal::Stats(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   if (!CheckRecovered(env)) return env.Undefined();

@@ -68,7 +68,6 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::MarkLost>("markLost"),
                         InstanceMethod<&NativeJournal::HoldSegments>("holdSegments"),
                         InstanceMethod<&NativeJournal::Damage>("damage"),
-                        InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"),
                         InstanceMethod<&NativeJournal::Stats>("stats")});
   }
 
@@ -204,7 +203,6 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value MarkLost(const Napi::CallbackInfo& info);
   void HoldSegments(const Napi::CallbackInfo& info);
   Napi::Value Damage(const Napi::CallbackInfo& info);
-  Napi::Value LimitBlocks(const Napi::CallbackInfo& info);
   Napi::Value Stats(const Napi::CallbackInfo& info);
 
   Napi::Value WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence);

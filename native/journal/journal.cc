@@ -401,15 +401,6 @@ Status Journal::space() const {
   return status.ok() ? segments_->reserve_space() : status;
 }
 
-void Journal::LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight) {
-  SCRIPTORIUM_ASSERT(blocks_in_flight >= 1 && blocks_in_flight <= kMaxBlocksInFlight,
-                     "the number of blocks in flight was checked against the size of the write queue");
-  if (write_mode_ == WriteMode::kRing && driven_by_ != DrivenBy::kThread) blocks_in_flight_ = blocks_in_flight;
-  commit_->LimitDepth(blocks_in_flight_);
-  const std::lock_guard lock(admission_mutex_);
-  commit_->LimitBlocks(RoundUp(max_block_bytes, kMaxAlignment));
-}
-
 JournalStats Journal::stats() const {
   const Status shortage = space();
   return {counters_.blocks,

@@ -225,9 +225,6 @@ class Journal {
   // Returns the numbers of all sublogs that were ever written, except the deleted sublogs.
   std::vector<uint64_t> Sublogs() const;
 
-  // Changes OpenOptions::max_block_bytes and OpenOptions::blocks_in_flight for future blocks. `blocks_in_flight` must
-  // be from 1 to kMaxBlocksInFlight. This method must not run concurrently with stats(), so call both from one thread.
-  void LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight);
   // Starts block writes and handles completed ones. The journal's user must call this, unless `driven_by` is kThread.
   // Returns false if there was nothing to do. GroupCommit::Drive() explains the parameters.
   bool Drive(bool wait, bool is_idle = false);

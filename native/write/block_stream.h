@@ -66,12 +66,6 @@ class BlockStream {
   // Only a block that begins with a large record, or with a large group of records, can exceed `max_block_bytes`.
   BlockStream(size_t max_block_bytes, const Start& start, SegmentStore& segments, BaseSource base);
 
-  // Changes the maximum block size. The block that is open now keeps its old limit.
-  void LimitBlocks(size_t max_block_bytes) {
-    if (max_block_bytes != max_block_bytes_) unused_blocks_.clear();
-    max_block_bytes_ = max_block_bytes;
-  }
-
   // Checks that there is room for `wanted`. Returns TOO_LARGE if no segment can hold it, and NO_SPACE if the disk is
   // full. Pass `promised` as true if AdmitBatches() has already accepted the record. NO_SPACE is then never returned.
   Status Admit(const Footprint& wanted, bool promised);
@@ -137,7 +131,7 @@ class BlockStream {
   static constexpr size_t kMaxUnusedBlocks = 8;
   static constexpr uint32_t kFewBlocks = 4;
 
-  size_t max_block_bytes_;
+  const size_t max_block_bytes_;
   SegmentStore& segments_;
   const BaseSource base_;
   Block open_;                // The block that receives new records.

@@ -33,7 +33,6 @@ GroupCommit::GroupCommit(const Options& options, const Start& start, SegmentStor
       stream_(options.max_block_bytes, start.stream, segments, std::move(base)),
       sealed_(start.sealed),
       queue_(std::move(queue)),
-      depth_(options.depth),
       durable_sequence_(start.stream.next_sequence - 1),
       previous_crc_(start.previous_crc),
       segment_previous_crc_(start.stream.segment.previous_crc),
@@ -41,8 +40,8 @@ GroupCommit::GroupCommit(const Options& options, const Start& start, SegmentStor
       zeros_(segments, start.stream.position, [this] { OnPrepared(); }),
       window_(options.window_bytes),
       durable_end_(start.stream.position.Encode()) {
-  SCRIPTORIUM_ASSERT(depth_ >= 1, "at least one block may be in flight");
-  SCRIPTORIUM_ASSERT(options_.driven_by != DrivenBy::kThread || depth_ == 1,
+  SCRIPTORIUM_ASSERT(options_.depth >= 1, "at least one block may be in flight");
+  SCRIPTORIUM_ASSERT(options_.driven_by != DrivenBy::kThread || options_.depth == 1,
                      "the writer thread has one block in flight at a time");
   segments_.OnSpace([this] { listener_.OnSpace(); });
   segments_.OnPrepared([this] { OnPrepared(); });
@@ -181,7 +180,7 @@ bool GroupCommit::Drive(bool wait, bool is_idle) {
 bool GroupCommit::SubmitWaiting() {
   bool submitted = false;
   InFlight next;
-  while (!failed_ && !is_short_ && in_flight_.size() < depth_ && TakeNext(&next)) {
+  while (!failed_ && !is_short_ && in_flight_.size() < options_.depth && TakeNext(&next)) {
     Submit(std::move(next));
     submitted = true;
   }

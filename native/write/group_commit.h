@@ -138,19 +138,6 @@ class GroupCommit {
   }
   // Returns OK if there is room for some small records, such as votes and truncations.
   Status AdmitSmall();
-  // Changes the maximum number of blocks in flight.
-  void LimitDepth(uint32_t depth) {
-    // With kThread, the depth is always 1. Do not wait for disk_mutex_, which the background thread holds during I/O.
-    if (options_.driven_by == DrivenBy::kThread) return;
-    const std::lock_guard disk(disk_mutex_);
-    depth_ = depth;
-  }
-  // Changes the maximum size of later blocks. Cancels the promise of AdmitAll(), which was computed for the old size.
-  void LimitBlocks(size_t max_block_bytes) {
-    const std::lock_guard lock(mutex_);
-    promised_bytes_ = 0;
-    stream_.LimitBlocks(max_block_bytes);
-  }
   bool NearEnd() const;
   uint64_t SpaceForMoves() {
     const std::lock_guard lock(mutex_);
@@ -270,7 +257,6 @@ class GroupCommit {
   std::mutex disk_mutex_;
   std::deque<InFlight> in_flight_;  // Blocks in flight, oldest first. Must outlive `queue_`, which reads the blocks.
   std::unique_ptr<WriteQueue> queue_;
-  uint32_t depth_;
   std::vector<Completion> completions_;
   SegmentStore::Writable segment_;
   // Checksums of the sectors written to the current segment, which are needed when its file is reused (sector_sums.h).

@@ -5,9 +5,9 @@
 
 import { formatCounted } from '../base/format.ts';
 import { isNumberColumn, unbroken } from '../ops/web/browser/data.ts';
-import type { Headline, Table, Tile } from '../ops/web/report-page.ts';
+import type { Headline, Page, Table, Tile } from '../ops/web/report-page.ts';
 import type { BenchRun } from '../tools/bench/run.ts';
-import { headingOf, limitsOf, ratiosOf, resultsTable, subjectOf, tablesOf } from '../tools/bench/run-table.ts';
+import { headingOf, limitsOf, placeOf, ratiosOf, resultsTable, subjectOf, tablesOf } from '../tools/bench/run-table.ts';
 import { headlineOf, noticesOf } from '../tools/bench/summary.ts';
 import { formatTable, printable } from './output.ts';
 
@@ -81,6 +81,14 @@ export const describeTitled = (table: Table): string =>
         .join('\n')
         .trimEnd();
 
+/** Formats a page for a terminal: on one screen, or with its tables and its summary if `hasDetails` is set. */
+export function describePage(page: Page, hasDetails: boolean): string {
+  const code = (page.code ?? []).map(({ text }) => text);
+  if (!hasDetails) return describeScreen(page, [...code, describeSentences([page.subtitle])], '--details');
+  const sentences = describeSentences([...page.summary, page.subtitle]);
+  return paragraphs([describeHeadline(page), ...code, ...page.tables.map(describeTitled), sentences]);
+}
+
 /** A table with more lines than this leaves too little of the screen for a headline. */
 const TABLE_LINES = 14;
 
@@ -97,7 +105,10 @@ export function describeRun(run: BenchRun, hasDetails = false): string {
   const hasTable = results.rows.length > 0;
   // Keep only the verdict and the main result, because the table shows the other results.
   const headline = hasTable ? { ...whole, tiles: whole.tiles.slice(0, 2) } : whole;
-  const setup = hasDetails ? `${headingOf(run)}.` : `${subjectOf(run)}. --details shows more.`;
+  const place = placeOf(run)
+    .map((text) => `${text}. `)
+    .join('');
+  const setup = hasDetails ? `${headingOf(run)}. ${place}` : `${subjectOf(run)}. ${place}--details shows more.`;
   const table = hasTable
     ? `${describeTable(results)}\n${describeSentences([...ratiosOf(run), results.note ?? '', setup])}`
     : describeSentences([setup]);

@@ -12,6 +12,8 @@ export interface Command<O extends Options = Options> {
   /** Example arguments for `--help`, without the name of the command. */
   readonly examples: readonly [string, ...string[]];
   readonly options: O;
+  /** For a command with many options: the headings in `--help`, each with the names of its options. */
+  readonly groups?: Readonly<Record<string, readonly string[]>>;
   /** The required positional arguments, in order: `scriptorium COMMAND A B`. Each names an entry of `options`. */
   readonly operands?: readonly (keyof O & string)[];
   /** An optional positional argument that follows `operands`. */

@@ -93,13 +93,16 @@ function declareCommand(added: CommanderCommand, command: Command, chosen: (give
     const shown = `${dashed(name)}${kind === 'list' ? '...' : ''}`;
     added.argument(name === optionalOperand ? `[${shown}]` : `<${shown}>`, description);
   }
-  for (const [name, option] of Object.entries(options)) {
+  const groups = Object.entries(command.groups ?? {});
+  for (const name of new Set([...groups.flatMap(([, names]) => names), ...Object.keys(options)])) {
     if (operands.includes(name)) continue;
+    const option = options[name]!;
+    const [heading] = groups.find(([, names]) => names.includes(name)) ?? [];
     const value = option.placeholder === '' ? '' : ` <${option.placeholder}>`;
     const declared = new CommanderOption(`--${dashed(name)}${value}`, option.description);
     if (option.kind === 'list')
       declared.argParser((given: string, before: readonly string[] | undefined) => [...(before ?? []), given]);
-    added.addOption(declared);
+    added.addOption(heading === undefined ? declared : declared.helpGroup(heading));
   }
   added
     .option('--config <file>', 'Settings file (TOML); also SCRIPTORIUM_CONFIG.')

@@ -13,7 +13,6 @@
 import {
   addon,
   type BatchLocation,
-  type BlockLimits,
   type Extent,
   type NativeJournal,
   type NativeLink,
@@ -337,14 +336,6 @@ export class Journal {
   /** Adds or removes a hold. While there is one, no segment file is deleted or reused, so that it can be copied. */
   holdSegments(isHeld: boolean): void {
     this.#native.holdSegments(isHeld);
-  }
-
-  /**
-   * Changes the limits for future blocks, and returns the limits now in force. An omitted limit reverts to its value
-   * from `open`. Throws BAD_OPTION.
-   */
-  limitBlocks(limits: Partial<BlockLimits>): BlockLimits {
-    return translateErrors(() => this.#native.limitBlocks(limits));
   }
 
   /** Schedules a flush for the end of this tick, and passes `writeSequence` through. */

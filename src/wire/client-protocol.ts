@@ -1,11 +1,12 @@
 /**
  * The requests that clients send to servers, and their replies. Each request has a number, which its reply repeats.
- * Scribes answer requests for blobs (blob-protocol.ts), for their status, for measurements and for settings. Workers
+ * Scribes answer requests for blobs (blob-protocol.ts), for their status and for measurements. Workers
  * answer all requests except those for blobs and for measurements of a disk.
  *
  * A client sends commands already encoded as log entries, so the leader need not encode them.
  */
 
+import { ScriptoriumError } from '../base/errors.ts';
 import { MAX_SETTINGS_BYTES } from '../base/machine-settings.ts';
 import { MAX_FRAME_BYTES, MAX_OUT_OF_LINE_BYTES } from '../core/limits.ts';
 import type { Index } from '../core/types.ts';
@@ -102,22 +103,11 @@ interface QueryReply {
   readonly result: Uint8Array;
 }
 
-/**
- * Limits that `scriptorium tune` changes on running servers. The first two fields apply to workers (`BatchLimits`), and
- * the last two to scribes (`WriteOptions`).
- */
-export interface Settings {
-  /** The maximum size of a batch in bytes. Absent while the leader adapts the size to the load. */
-  readonly maxBatchBytes?: number;
-  /** The maximum number of batches that the leader has sent and that are not yet committed. */
-  readonly maxBatchesInFlight?: number;
-  /** The size up to which a scribe gathers records for one group commit. */
-  readonly maxBlockBytes?: number;
-  /** How many group commits a scribe writes at the same time. Always 1 without io_uring. */
-  readonly blocksInFlight?: number;
-}
+/** The answer to `override` and `keepSettings`. */
+export const settingsAreFixed = (): ScriptoriumError =>
+  new ScriptoriumError('BAD_OPTION', 'a server keeps the settings of its start; use `tune` of the same version');
 
-const SETTINGS: Codec<Settings> = struct({
+const SETTINGS = struct({
   maxBatchBytes: unlessZero(u32),
   maxBatchesInFlight: unlessZero(u32),
   maxBlockBytes: unlessZero(u32),
@@ -167,15 +157,8 @@ const CALLS = {
   measureLinks: struct({}),
   /** To any server. The reply is a `statusReply` with its `Usage`. */
   usage: struct({}),
-  /**
-   * To any server: use these settings temporarily, for `leaseMillis`. The reply is a `statusReply` with the `Settings`
-   * in force.
-   */
+  /** With these two requests, `tune` of version 0.3.0 changed the settings of a running server. They are refused. */
   override: struct({ leaseMillis: u32, settings: SETTINGS }),
-  /**
-   * To any server: use these settings until the server exits. They are merged with those of earlier `keepSettings`
-   * requests, except that empty settings undo all those requests. The reply is the same as for `override`.
-   */
   keepSettings: struct({ settings: SETTINGS }),
   changeMembers: struct({ change: CHANGE }),
   /**

@@ -61,11 +61,11 @@ async function shortRun(...flags: readonly string[]): Promise<string> {
 test('bench measures nodes with TLS, and reads all writes back from them', async () => {
   const stdout = (await shortRun('--mode', 'nodes', '--details')).replaceAll(/\s+/g, ' ');
   assert.match(stdout, /all [1-9][\d,]* acknowledged writes are accounted for/);
-  assert.match(stdout, /as a client of nodes with TLS/);
+  assert.match(stdout, /through nodes with TLS/);
 });
 
 test('bench compares uWebSockets.js with the default transport', { skip: UWS_DOES_NOT_LOAD }, async () => {
-  assert.match(await shortRun('--against', 'uws', '--scribe-count', '1'), /^queue depth 4: IOPS are \S+ × uws$/m);
+  assert.match(await shortRun('--against', 'uws', '--scribe-count', '1'), /^queue depth 4: the rate is \S+ × uws$/m);
 });
 
 // `bench compare` prints a table, and exits with a code that a CI build can act on.

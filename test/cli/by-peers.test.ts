@@ -89,7 +89,7 @@ test('a node with a secret', async (context) => {
   });
 
   await context.test('is reached by tune', async () => {
-    assert.match(await succeed('tune', '--undo', ...named), /no longer have any setting/);
+    assert.match((await scriptorium('tune', '--seconds', '3', ...named)).stdout, /^Verdict/m);
   });
 
   await context.test('is joined by a worker that a program starts', async () => {

@@ -57,9 +57,9 @@ describe('directories', () => {
     assert.equal(report.batches, 1, 'the configuration is entry 1');
   });
 
-  test('probe-disk measures every mode and leaves the directory as it was', async () => {
+  test('bench disk measures every mode and leaves the directory as it was', async () => {
     const before = contents(folder);
-    const stdout = await succeed('probe-disk', '--json', '--writes', '10', '--dir', folder);
+    const stdout = await succeed('bench', 'disk', '--json', '--writes', '10', '--dir', folder);
     const { rows } = JSON.parse(stdout);
     const working = rows.filter((row: { failure: string | null }) => row.failure === null);
     assert.deepEqual([...new Set(rows.map((row: { bytes: number }) => row.bytes))], [4096, 65536, 131072, 1048576]);

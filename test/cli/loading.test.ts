@@ -98,5 +98,5 @@ test('the tables of a settings file are checked even if they belong to other com
 });
 
 test('help loads the command that it describes', () => {
-  assert.match(run(PROGRAM, 'help', 'probe-disk').printed, /--dir/);
+  assert.match(run(PROGRAM, 'help', 'inspect').printed, /--dir/);
 });

@@ -30,7 +30,7 @@ describe('usage', () => {
     const listed = stdout.slice(stdout.indexOf('Run:'), stdout.indexOf('Help:')).match(/^(?: {2})?\S+/gm)!;
     assert.equal(
       listed.map((word) => word.trim()).join(' '),
-      'Run: new dev node build scribe worker fleet Data: call state log timers deliveries Watch: status top check explain inspect verify Measure: bench tune stress probe-disk ' +
+      'Run: new dev node build scribe worker fleet Data: call state log timers deliveries Watch: status top check explain inspect verify Measure: bench tune stress ' +
         'Change: members machines snapshot archive certificate token replay upgrade-code rollback Rescue: init repair skip release unsafe-recover',
     );
     assert.match(stdout, /Exit codes: 0 done/);
@@ -170,7 +170,7 @@ describe('usage', () => {
     ],
     [
       'a disk to probe that is not there',
-      ['probe-disk', '--dir', 'DIR/none'],
+      ['bench', 'disk', '--dir', 'DIR/none'],
       /^cannot make (.*none)\/probe-disk-…: the directory \1 does not exist$/,
     ],
     [

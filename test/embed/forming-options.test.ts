@@ -94,15 +94,14 @@ test('the options for disk writes are checked before anything is created, and re
     await assert.rejects(start(0, { [name]: value }), { code: 'BAD_OPTION', message: new RegExp(`^${name}: `) });
   assert.deepEqual(readdirSync(root), []);
 
-  // The status shows no linger time, and one block in flight without io_uring. So observe the real call too.
+  // The status shows only the write mode. So observe the real call too.
   const open = context.mock.method(Journal, 'open');
   const writing = { writeMode: 'fdatasync', maxBlockBytes: 65_536, blocksInFlight: 2, lingerMicros: 50 } as const;
   const node = await start(0, { peers: [], ...writing });
   await node.started;
-  const { writeMode, settings } = node.scribe!.status();
-  assert.deepEqual([writeMode, settings?.maxBlockBytes], ['fdatasync', 65_536]);
-  const { blocksInFlight, lingerMicros } = open.mock.calls.at(-1)!.arguments[0]!;
-  assert.deepEqual([blocksInFlight, lingerMicros], [2, 50]);
+  assert.equal(node.scribe!.status().writeMode, 'fdatasync');
+  const { maxBlockBytes, blocksInFlight, lingerMicros } = open.mock.calls.at(-1)!.arguments[0]!;
+  assert.deepEqual([maxBlockBytes, blocksInFlight, lingerMicros], [65_536, 2, 50]);
 });
 
 test('three scribes without certificates, under a worker that has no list of peers', async (context) => {

@@ -22,7 +22,6 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
   const { workerId = 'w1' } = given;
   return {
     services: {},
-    kept: {},
     bounds: [],
     workerId,
     incarnation: '00'.repeat(16),
@@ -54,8 +53,6 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
     links: null,
     batchesInFlight: 0,
     maxBatchesInFlight: 8,
-    settings: { maxBatchesInFlight: 8 },
-    override: null,
     scribes: [],
     stages: {},
     history: QUIET,
@@ -67,7 +64,6 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
 export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
   const { scribeId = 'a' } = given;
   return {
-    kept: {},
     receivedBytes: 0,
     scribeId,
     storageUuid: uuidOf(scribeId),
@@ -122,8 +118,6 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     history: QUIET,
     host: hostStatus(undefined),
     disk: { fileSystem: 'ext4', device: null },
-    settings: { maxBlockBytes: 2 ** 20, blocksInFlight: 4 },
-    override: null,
     durabilityWarning: null,
     ...given,
   };

@@ -173,7 +173,7 @@ describe('an installed package', () => {
   let folder = '';
   const program = (): string => join(folder, manifest.bin.scriptorium);
   const run = (...args: string[]) => spawnSync(process.execPath, [program(), ...args], { encoding: 'utf8' });
-  const start = () => run('probe-disk', '--dir', folder, '--writes', '10');
+  const start = () => run('bench', 'disk', '--dir', folder, '--writes', '10');
 
   before(() => {
     // Inside the checkout, so that the copy finds the packages that it depends on.

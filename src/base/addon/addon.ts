@@ -31,12 +31,6 @@ export interface NativeError extends Error {
   readonly offset?: number;
 }
 
-/** Limits on a journal's group commits: the size of one block, and how many blocks are written at the same time. */
-export interface BlockLimits {
-  readonly maxBlockBytes: number;
-  readonly blocksInFlight: number;
-}
-
 /** Where a batch is stored: the index of its first entry, the number of its segment, and its byte offset there. */
 export interface BatchLocation {
   readonly index: number;
@@ -107,7 +101,6 @@ export interface NativeJournal {
   damage(): DamagedRange[];
   sublog(sublog: number): SublogState;
   sublogs(): number[];
-  limitBlocks(limits: Partial<BlockLimits>): BlockLimits;
   stats(): JournalStats;
   close(): Promise<void>;
 }

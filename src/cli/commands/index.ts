@@ -101,10 +101,11 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
   },
   'Measure:': {
     bench: {
-      summary: 'measure writes or reads, compared with the disk alone',
+      summary: 'measure the disk alone, the journal and the replicated log',
       commands: async () => [
         (await import('./measure/bench.ts')).bench,
-        (await import('./measure/bench-compare.ts')).benchCompare,
+        (await import('./measure/bench-disk.ts')).benchDisk,
+        ...(await import('./measure/bench-reports.ts')).REPORT_COMMANDS,
       ],
     },
     tune: {
@@ -127,10 +128,6 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       summary: 'write or verify the records of a power test on this host',
       hidden: true,
       command: async () => (await import('./measure/power-job.ts')).powerJob,
-    },
-    'probe-disk': {
-      summary: 'measure the disk in every write mode',
-      command: async () => (await import('./measure/probe-disk.ts')).probeDiskCommand,
     },
   },
   'Change:': {

@@ -308,9 +308,9 @@ export function choices<const C extends string>(spec: {
 
 const SIZE_UNITS = ['K', 'M', 'G', 'T'];
 
-/** Converts a size like `512MiB`, or `512m` as in fio, to bytes. Returns undefined if `given` is no such size, or is 0. */
+/** Converts a size like `512MiB`, or `512m` and `512MB` as in fio, to bytes. Returns undefined if `given` is no such size, or is 0. */
 export function bytesIn(given: unknown): number | undefined {
-  const [, count, unit = ''] = /^(\d+) ?([KMGT])(?:iB)?$/i.exec(String(given)) ?? [];
+  const [, count, unit = ''] = /^(\d+) ?([KMGT])i?B?$/i.exec(String(given)) ?? [];
   const bytes = Number(count) * 1024 ** (SIZE_UNITS.indexOf(unit.toUpperCase()) + 1);
   return Number.isSafeInteger(bytes) && bytes > 0 ? bytes : undefined;
 }

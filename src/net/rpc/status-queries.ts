@@ -191,7 +191,7 @@ export async function askOnce(
 const PROBE_MILLIS = 30_000;
 
 /**
- * Asks a scribe to benchmark its disk, as the command `probe-disk` does. That takes a few seconds, and slows down
+ * Asks a scribe to benchmark its disk, as the command `bench disk` does. That takes a few seconds, and slows down
  * log writes. Rejects with FORBIDDEN, with NO_SPACE if the disk is nearly full, or with a disk or connection error.
  */
 export async function probeDiskOf(address: string, access: Access): Promise<NativeDiskProbe> {

@@ -21,7 +21,6 @@ import type {
   StateDigest,
   Voters,
 } from '../../core/types.ts';
-import type { Settings } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LinksStatus } from '../links/links.ts';
 import type { HistoryStatus } from './event-history.ts';
@@ -88,19 +87,6 @@ export interface IndexedConfiguration extends Configuration {
   readonly index: number;
 }
 
-/** A server's tuning settings. They set the size and number of a worker's batches, or of a scribe's journal blocks. */
-export interface SettingsStatus {
-  /** The settings that are in force now. */
-  readonly settings: Settings;
-  /** The settings that `tune --apply` has set. They last until the server stops. */
-  readonly kept: Settings;
-  /**
-   * The settings that `tune` is trying out, or null. They expire after `leftMillis` unless `tune` renews them. The
-   * server then returns to `configured`, which are its settings from startup together with `kept`.
-   */
-  readonly override: { readonly settings: Settings; readonly configured: Settings; readonly leftMillis: number } | null;
-}
-
 /** The newest configuration of shard 0 that a scribe knows to be committed. All other shards follow it. */
 export interface ClusterConfiguration {
   /** The entry of shard 0's log that holds this configuration. */
@@ -142,7 +128,7 @@ export interface ShardSummary {
 }
 
 /** What a scribe reports of itself. The fields about a log describe the shard that the connection belongs to. */
-export interface ScribeStatus extends SettingsStatus {
+export interface ScribeStatus {
   /** The number of the shard that this status describes. Absent if the cluster has no named machines. */
   readonly shard?: number;
   /** What this scribe knows of the cluster's voters and machines. Absent if the cluster has no named machines. */
@@ -293,7 +279,7 @@ export interface SnapshotsStatus {
 }
 
 /** What a worker reports of itself and of the cluster. */
-export interface WorkerStatus extends SettingsStatus, ServicesStatus {
+export interface WorkerStatus extends ServicesStatus {
   /** The worker's name, as operators know it. */
   readonly workerId: string;
   /** A random id of this start of the worker. */

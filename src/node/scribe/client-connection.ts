@@ -12,7 +12,7 @@ import { answerRequests } from '../../net/rpc/serve.ts';
 import type { DiskTimes } from '../../net/status/status.ts';
 import type { DiskProbe } from '../../storage/journal-tools.ts';
 import { isAboutBlobs } from '../../wire/blob-protocol.ts';
-import { type ClientReply, type ClientRequest, encodeReply, type Settings } from '../../wire/client-protocol.ts';
+import { type ClientReply, type ClientRequest, encodeReply, settingsAreFixed } from '../../wire/client-protocol.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
 import type { RangeReceiver } from './blobs/range-reads.ts';
 import type { BlobService } from './blobs/service.ts';
@@ -28,10 +28,6 @@ export interface DiskRequests {
   usage(): Usage;
   measureDisk(): Promise<DiskTimes>;
   probeDisk(): Promise<DiskProbe>;
-  /** Changes settings of the journal temporarily, for `leaseMillis`. See `SettingsLease.override`. */
-  override(settings: Settings, leaseMillis: number): Settings;
-  /** Changes settings of the journal without a time limit. See `SettingsLease.keep`. */
-  keepSettings(settings: Settings): Settings;
 }
 
 export interface ScribeBackend extends DiskRequests {
@@ -41,7 +37,7 @@ export interface ScribeBackend extends DiskRequests {
 }
 
 export function openClientConnection(link: Link, backend: ScribeBackend): LinkHandlers {
-  const { blobs, measureDisk, probeDisk, override } = backend;
+  const { blobs, measureDisk, probeDisk } = backend;
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
   const closing = new AbortController();
@@ -99,19 +95,9 @@ export function openClientConnection(link: Link, backend: ScribeBackend): LinkHa
       case 'probeDisk':
         answerLater(request, async () => ({ kind: 'statusReply', request, status: await probeDisk() }));
         break;
-      case 'keepSettings':
-        answerLater(request, async () => ({
-          kind: 'statusReply',
-          request,
-          status: backend.keepSettings(message.settings),
-        }));
-        break;
       case 'override':
-        answerLater(request, async () => ({
-          kind: 'statusReply',
-          request,
-          status: override(message.settings, message.leaseMillis),
-        }));
+      case 'keepSettings':
+        refuse(request, settingsAreFixed());
         break;
       default:
         if (isAboutBlobs(message))

@@ -1,5 +1,5 @@
 /**
- * Runs the disk benchmark of `scriptorium probe-disk` for a running scribe, in a temporary folder beside its journal.
+ * Runs the disk benchmark of `scriptorium bench disk` for a running scribe, in a temporary folder beside its journal.
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';

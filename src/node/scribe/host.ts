@@ -1,5 +1,5 @@
 /**
- * A scribe is split into a host and a log. The host owns the resources: the journal with its lock and its settings, the
+ * A scribe is split into a host and a log. The host owns the resources: the journal with its lock, the
  * kept segments, the budget of disk space, the certificates and the port. It knows nothing of terms, votes or leaders.
  * Those belong to the log (log.ts), which uses the host's resources through the interface in log-host.ts. There is
  * one log for shard 0, and one for each shard of a named machine (shards.ts).
@@ -23,7 +23,6 @@ import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Listener, Transport } from '../../net/links/transport/transport.ts';
 import { checkHost } from '../../net/listen.ts';
 import { openServerSecurity } from '../../net/rpc/server-options.ts';
-import { SettingsLease } from '../../net/rpc/settings.ts';
 import type { OpenedSecurity, Security, SharingSecurity } from '../../net/security.ts';
 import { openSharedPort, type PortShare, type SharedPort } from '../../net/shared-port.ts';
 import type { History } from '../../net/status/event-history.ts';
@@ -138,7 +137,6 @@ export class ScribeHost implements LogHost {
   readonly #certificates: OpenedSecurity;
   readonly #observers: Observers;
   readonly #journal: Journal;
-  readonly #settings: SettingsLease;
   readonly #device: string | null;
   readonly #removeAssertionHandler: () => void;
   readonly #ownPort: SharedPort | null;
@@ -168,12 +166,6 @@ export class ScribeHost implements LogHost {
     this.metrics = observers.metrics;
     this.logger = observers.logger;
     this.failed = observers.failure;
-    this.#settings = new SettingsLease({
-      names: ['maxBlockBytes', 'blocksInFlight'],
-      apply: (override) => journal.limitBlocks(override),
-      clock: systemClock,
-      log: this.logger,
-    });
     this.diskRequests = this.#answerDiskRequests(prober);
     this.#removeAssertionHandler = onAssertionFailure((error) => this.#assertionFailed(error));
   }
@@ -372,7 +364,6 @@ export class ScribeHost implements LogHost {
       ...(awaitedShards.length > 0 && { awaitedShards }),
       freeBytes: this.#observers.meter.freeBytes,
       disk: { fileSystem: stats.fileSystem, device: this.#device },
-      ...this.#settings.status,
       directIo: stats.directIo,
       writeMode: stats.writeMode,
       written: { bytes: stats.blockBytes, syncs: stats.syncs },
@@ -405,7 +396,6 @@ export class ScribeHost implements LogHost {
       await allEnded(served.map(({ listener }) => listener.close()));
       await Promise.all(this.#working);
       await this.#ownPort?.close();
-      this.#settings.stop();
       await allEnded(logs.map((log) => log.close()));
       await this.readServer?.close();
       await this.#journal.close();
@@ -424,8 +414,6 @@ export class ScribeHost implements LogHost {
       },
       measureDisk: () => timer.measure(),
       probeDisk: () => prober.probe(),
-      override: (settings, leaseMillis) => this.#settings.override(settings, leaseMillis),
-      keepSettings: (settings) => this.#settings.keep(settings),
     };
   }
 }

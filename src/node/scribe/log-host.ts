@@ -11,7 +11,7 @@ import type { Logger } from '../../base/log.ts';
 import type { Index } from '../../core/types.ts';
 import type { Listener, Transport } from '../../net/links/transport/transport.ts';
 import type { Security } from '../../net/security.ts';
-import type { ScribeStatus, SettingsStatus } from '../../net/status/status.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
 import type { BlobDisk } from '../../storage/blobs/blob-files.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import type { ReadServer } from './blobs/native-reads.ts';
@@ -32,27 +32,26 @@ export interface OtherShards {
 }
 
 /** The part of a scribe's status that describes its disk and its process, and no particular log. */
-export type StatusOfHost = SettingsStatus &
-  Pick<
-    ScribeStatus,
-    | 'zone'
-    | 'peers'
-    | 'peerCount'
-    | 'hasWorker'
-    | 'awaitedShards'
-    | 'freeBytes'
-    | 'disk'
-    | 'directIo'
-    | 'writeMode'
-    | 'written'
-    | 'noSpace'
-    | 'shortage'
-    | 'repaired'
-    | 'alarms'
-    | 'history'
-    | 'host'
-    | 'durabilityWarning'
-  >;
+export type StatusOfHost = Pick<
+  ScribeStatus,
+  | 'zone'
+  | 'peers'
+  | 'peerCount'
+  | 'hasWorker'
+  | 'awaitedShards'
+  | 'freeBytes'
+  | 'disk'
+  | 'directIo'
+  | 'writeMode'
+  | 'written'
+  | 'noSpace'
+  | 'shortage'
+  | 'repaired'
+  | 'alarms'
+  | 'history'
+  | 'host'
+  | 'durabilityWarning'
+>;
 
 /** What a log may use of its host. */
 export interface LogHost {

@@ -25,7 +25,7 @@ import {
   encodeRequest,
   encodeWithOutOfLineValue,
   MAX_RESULTS_BYTES,
-  type Settings,
+  settingsAreFixed,
 } from '../../wire/client-protocol.ts';
 import { fitResults } from '../../wire/results.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -92,10 +92,6 @@ export interface ClientBackend {
   usage(): Usage;
   /** Measures this worker's network links to the scribes. Never rejects. */
   measureLinks(): Promise<object>;
-  /** Overrides tuning settings of this worker for `leaseMillis`. See `SettingsLease.override`. */
-  override(settings: Settings, leaseMillis: number): Settings;
-  /** Overrides tuning settings of this worker without a time limit. See `SettingsLease.keep`. */
-  keepSettings(settings: Settings): Settings;
   /**
    * Calls `listener` with the other workers' addresses, now and whenever a worker connects. Returns a function that
    * stops the calls.
@@ -247,15 +243,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'override' || message.kind === 'keepSettings') {
-      try {
-        const status =
-          message.kind === 'override'
-            ? backend.override(message.settings, message.leaseMillis)
-            : backend.keepSettings(message.settings);
-        answer({ kind: 'statusReply', request, status });
-      } catch (error) {
-        refuse(request, error);
-      }
+      refuse(request, settingsAreFixed());
     } else if (message.kind === 'measureDisk' || message.kind === 'probeDisk') {
       refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a worker; only scribes have a disk'));
     } else if (!('section' in message)) {

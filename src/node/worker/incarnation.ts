@@ -406,8 +406,6 @@ export class WorkerIncarnation {
         leadingTerm: this.#driver?.core.role === 'leader' ? this.#driver.core.term : undefined,
       }),
       measureLinks: () => this.#measureLinks(),
-      override: (settings, leaseMillis) => this.#options.settings.override(settings, leaseMillis),
-      keepSettings: (settings) => this.#options.settings.keep(settings),
       watchWorkers: (listener) => {
         const watching = (): void => listener(this.#otherWorkers());
         this.#watching.add(watching);

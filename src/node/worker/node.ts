@@ -39,12 +39,10 @@ import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { ADDRESSES } from '../../net/rpc/option-rules.ts';
 import { advertisedBy, openServerSecurity } from '../../net/rpc/server-options.ts';
-import { SettingsLease } from '../../net/rpc/settings.ts';
 import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
 import type { Metric } from '../../net/status/histogram.ts';
 import type { IndexedConfiguration, WorkerStatus } from '../../net/status/status.ts';
-import type { Settings } from '../../wire/client-protocol.ts';
 import { rangesIn } from '../../wire/data-blob.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import { READ_TOKEN } from '../../wire/read-token.ts';
@@ -77,13 +75,12 @@ import { statusOf, summaryOf } from './health/worker-status.ts';
 import { showsMachine } from './idle-host.ts';
 import { WorkerIncarnation } from './incarnation.ts';
 import {
-  checkBatchLimits,
   checkSnapshotOptions,
   type SnapshotOptions,
   type WorkerIncarnationOptions,
   type WorkerSettings,
 } from './options.ts';
-import { type BatchLimits, proposalLimits } from './proposals/batch-limits.ts';
+import { proposalLimits } from './proposals/batch-limits.ts';
 import { ForwardingClients } from './proposals/forwarding-clients.ts';
 import { OwnProposal } from './proposals/own-proposal.ts';
 import type { ProposalLimits, Settlement } from './proposals/proposals.ts';
@@ -153,11 +150,7 @@ export class WorkerNode implements LogService {
   readonly #onStopped: WorkerOverrides['onStopped'];
   readonly #transport: Transport;
   readonly #log: Logger;
-  /** The batch limits in force. All incarnations share this object, so a change takes effect immediately. */
   readonly #proposals: ProposalLimits;
-  /** The batch limits that the program has set. An operator can override them through `#settings`. */
-  #batchLimits: BatchLimits;
-  readonly #settings: SettingsLease;
   readonly #calls = new Calls();
   readonly #proposer = new Proposer(
     this.#calls,
@@ -224,13 +217,6 @@ export class WorkerNode implements LogService {
     this.alarms = new Alarms(this.#alarmLog());
     this.alarms.nameServer(`worker ${options.workerId}`);
     this.#crashLoop = new CrashLoop(this.alarms, systemClock);
-    this.#batchLimits = options;
-    this.#settings = new SettingsLease({
-      names: ['maxBatchBytes', 'maxBatchesInFlight'],
-      apply: (override) => this.#limit(override),
-      clock: systemClock,
-      log: this.#log,
-    });
     this.#loggedClock = new LoggedClock(clock, clock !== systemClock);
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
@@ -495,27 +481,6 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Changes the limits of batches while the worker runs. A limit that is left out gets its default.
-   * @example worker.limitBatches({ maxBatchesInFlight: 8 });
-   * @throws BAD_OPTION.
-   */
-  limitBatches(limits: BatchLimits): void {
-    checkBatchLimits(limits);
-    proposalLimits(limits);
-    this.#batchLimits = { ...limits };
-    this.#settings.reconfigured();
-  }
-
-  #limit(override: Settings): Settings {
-    const { maxBatchBytes, maxBatchesInFlight } = { ...this.#batchLimits, ...override };
-    Object.assign(this.#proposals, proposalLimits({ maxBatchBytes, maxBatchesInFlight }));
-    return {
-      ...(maxBatchBytes !== undefined && { maxBatchBytes }),
-      maxBatchesInFlight: this.#proposals.maxBatchesInFlight,
-    };
-  }
-
-  /**
    * Returns the logger for the alarms. It treats the alarm of a failing job like any other failure of background work.
    * A stopping worker refuses the calls of its own services, so the alarms that they then raise are no cause for a warning.
    */
@@ -594,7 +559,6 @@ export class WorkerNode implements LogService {
     this.#removeAssertionHandler();
     await this.#current?.stop();
     this.#crashes.replayFile?.stopped();
-    this.#settings.stop();
     this.#calls.rejectAll('the worker was stopped');
     await this.#forwarding.close();
     this.#releaseSecurity();
@@ -698,7 +662,6 @@ export class WorkerNode implements LogService {
       log: this.#log,
       loggedClock: this.#loggedClock,
       proposals: this.#proposals,
-      settings: this.#settings,
       crashes: this.#crashes,
       crashLoop: this.#crashLoop,
       poison: this.#poison,

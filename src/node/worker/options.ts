@@ -25,7 +25,6 @@ import type { Index } from '../../core/types.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { ADDRESSES, CLUSTER_ID, SHARD, WORKER_ID, ZONE } from '../../net/rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
-import type { SettingsLease } from '../../net/rpc/settings.ts';
 import type { Access, SharingSecurity } from '../../net/security.ts';
 import type { IndexedConfiguration } from '../../net/status/status.ts';
 import type { ObjectId } from '../../wire/objects.ts';
@@ -148,9 +147,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly alarms: Alarms;
   /** The built-in services, and those of the option `services`. */
   readonly serviceTable: Readonly<Record<string, BuiltInServiceFactory | LazyService>>;
-  /** The limits for batches. The fields of this object may change while the worker runs. */
   readonly proposals: ProposalLimits;
-  readonly settings: SettingsLease;
   /** Wakes the background jobs that rest while the worker is idle. Shared by all incarnations. */
   readonly wakeups: Wakeups;
   readonly readiness: Pick<
@@ -238,7 +235,6 @@ export interface SnapshotOptions {
 export const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ compact: BOOLEAN });
 
 const BATCH_RULES = { maxBatchBytes: NUMBER, maxBatchesInFlight: NUMBER };
-export const checkBatchLimits = optionsCheck<BatchLimits>(BATCH_RULES);
 
 const SERVICE_NAME = matching(
   'a name that consists of a letter followed by up to 63 letters, digits or -',

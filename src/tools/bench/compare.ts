@@ -188,7 +188,7 @@ export function overviewsOf(all: readonly Contender[], share: number): Table[] {
       const outcome = isJudged ? outcomeOf(contender, baseline, old, share) : '';
       return [
         shortNameOf(baseline.run, old).replace(' per call', '/call'),
-        ...pair.map((it) => shownValue(it).replace(' IOPS', '/s')),
+        ...pair.map((it) => shownValue(it).replace(/ (writes|entries)\/s/, '/s')),
         ratioOf(now, old),
         share === 0 ? differenceOf(pair, [baseline, contender], 1) : outcome,
         old.samples === undefined ? '' : formatCount(Math.min(old.samples, now.samples ?? 0)),

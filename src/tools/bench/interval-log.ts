@@ -1,5 +1,6 @@
 /**
- * Formats a benchmark run as an HdrHistogram interval log, with one latency histogram for each second. Many existing
+ * Formats a benchmark run as an HdrHistogram interval log, with one latency histogram for each second of a load, and
+ * one more for the calls that ended after the load. Many existing
  * tools can merge and plot such logs.
  */
 import { countsOf } from '../load/latencies.ts';
@@ -22,7 +23,11 @@ export function intervalLogOf({ steps }: BenchRun): string {
     // The format allows neither spaces nor commas in a tag.
     const tag = nameOf(step, steps).replaceAll(/[ ,]+/g, '-');
     const begun = (Date.parse(step.time) - start) / 1000;
-    for (const [second, { histogram: encoded }] of step.result.perSecond.entries()) {
+    const { perSecond, restHistogram = [] } = step.result;
+    for (const [second, encoded] of perSecond
+      .map(({ histogram }) => histogram)
+      .concat(restHistogram)
+      .entries()) {
       const maxMillis = (countsOf(encoded).at(-1)?.micros ?? 0) / MICROS_PER_MILLI;
       lines.push(`Tag=${tag},${(begun + second).toFixed(3)},1.000,${maxMillis.toFixed(3)},${encoded}`);
     }

@@ -24,7 +24,7 @@ import { isReading } from '../load/workload.ts';
 
 /** For each kind of limit, its name in reports and its remedy. */
 const KINDS = {
-  'disk-latency': ["the disks' latency", 'disks with faster durable writes; probe-disk compares the write modes'],
+  'disk-latency': ["the disks' latency", 'disks with faster durable writes; bench disk compares the write modes'],
   'disk-bandwidth': ["the disks' bandwidth", 'disks that write more bytes a second, and one for each scribe'],
   'link-latency': ['the round trips', 'hosts that are nearer to each other'],
   'link-bandwidth': ["the links' bandwidth", 'a wider network'],

@@ -15,7 +15,17 @@ import { type Limit, limitOf } from './limit.ts';
 import type { ReaderStats } from './reader.ts';
 import { type SystemSample, startSampler } from './system-samples.ts';
 
-export type WorkloadName = 'append' | 'synthetic' | 'set' | 'kv' | 'journal' | 'machine' | 'read' | 'get' | 'scan';
+export type WorkloadName =
+  | 'append'
+  | 'synthetic'
+  | 'set'
+  | 'kv'
+  | 'journal'
+  | 'log'
+  | 'machine'
+  | 'read'
+  | 'get'
+  | 'scan';
 
 export interface BenchReport {
   readonly load: {

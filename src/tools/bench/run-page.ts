@@ -17,6 +17,7 @@ import {
   besideOf,
   headingOf,
   limitsOf,
+  placeOf,
   resultsTable,
   stagesTable,
   subjectOf,
@@ -105,7 +106,7 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
     note: isLatency
       ? '99 % of the calls in each second took at most this long. Seconds that stand out are shaded, and listed in a table below.'
       : 'A line that falls or breaks off shows a stall. Each load begins at 00:00.',
-    unit: isLatency ? 'µs' : 'IOPS',
+    unit: isLatency ? 'µs' : 'per second',
     isLogarithmic: isLatency || featured.length > 1,
     x: timeAxis(seconds),
     events: featured.flatMap((step) => eventsOf(step, steps.length === 1 ? '' : `${nameOf(step, steps)}: `)),
@@ -139,6 +140,16 @@ function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
 
 function chartsOf(run: BenchRun): Chart[] {
   if (run.sustained !== undefined) return sustainedCharts(run);
+  if (run.disk !== undefined) {
+    const lone = run.steps.filter(({ load }) => load.queueDepth === 1);
+    return [
+      latencyByPercentile(lone, run.hardware),
+      overTime(
+        run.steps.filter((it) => !lone.includes(it)),
+        'acknowledged',
+      ),
+    ];
+  }
   const steps = writesOf(run);
   const percentiles = latencyByPercentile(steps, run.hardware);
   if (run.p99Micros === undefined)
@@ -163,7 +174,7 @@ function othersTable(step: BenchReport, run: BenchRun): Table {
   return {
     title: `Beside other stores, ${nameOf(step, steps)}`,
     note: 'All took the same load on the same disk, in turn. etcd has three copies of the data, each other store has one.',
-    head: ['store', 'IOPS'],
+    head: ['store', 'per second'],
     rows: stores.map(({ load, result }) => [load.mode, formatCount(result.throughput)]),
     bars: stores.map(({ result }) => result.throughput),
     isHalf: true,
@@ -193,7 +204,7 @@ export function runPageOf(run: BenchRun): string {
     run.sustained === undefined ? nameOf(step, run.steps) : at === 0 ? 'at first' : 'in the end';
   return pageOf({
     title: `Benchmark${onHosts(run.hardware)}`,
-    subtitle: `${subjectOf(run)}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
+    subtitle: `${[subjectOf(run), ...placeOf(run)].join('. ')}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
     ...headlineOf(run),
     charts: chartsOf(run),
     tables: [

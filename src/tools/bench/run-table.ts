@@ -13,11 +13,13 @@ import { isReading } from '../load/workload.ts';
 import { costTable } from '../machine/costs.ts';
 import type { Answer } from './answer.ts';
 import { aloneTable, hostsTable } from './host-tables.ts';
+import { layersTable, probeTable } from './layers.ts';
 import { type BenchReport, callersOf, type WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
 import {
   answeringSteps,
   depthOf,
+  hiddenStallsOf,
   isFixed,
   leadingAnswers,
   nameOf,
@@ -36,7 +38,7 @@ export const ratiosOf = (run: BenchRun): string[] =>
     const ratios = besideOf(step, run).map(
       ({ load, result }) => `${timesAsMuch(step.result.throughput, result.throughput)} × ${load.mode}`,
     );
-    return ratios.length === 0 ? [] : [`${nameOf(step, run.steps)}: IOPS are ${ratios.join(', ')}`];
+    return ratios.length === 0 ? [] : [`${nameOf(step, run.steps)}: the rate is ${ratios.join(', ')}`];
   });
 
 const latencyCells = ({ p50, p99, count }: Latencies): string[] => [
@@ -80,14 +82,27 @@ function fixedRows(run: BenchRun, step: BenchReport): string[][] {
 
 /** The table of the first screen. It is empty for a sustained load, whose results span many steps. */
 export function resultsTable(run: BenchRun): Table {
+  if (run.disk !== undefined) return layersTable(run, run.disk);
   const batch = Math.max(...run.steps.map(({ load }) => load.batch));
   const searched = run.p99Micros === undefined ? [] : leadingAnswers(run);
   return {
     title: 'Results',
-    ...(batch > 1 && {
-      note: `${batch}× is ${batch} entries per call. IOPS count entries; queue depth and samples, calls.`,
-    }),
-    head: ['', 'block\nsize', 'queue\ndepth', 'IOPS', 'MiB/s', 'p50', 'p99', 'samples'],
+    note: [
+      ...(batch > 1
+        ? [`${batch}× is ${batch} entries per call. The rate counts entries; queue depth and samples, calls.`]
+        : []),
+      ...hiddenStallsOf(run),
+    ].join(' '),
+    head: [
+      '',
+      'block\nsize',
+      'queue\ndepth',
+      `${isReading(run.steps[0]!.load.workload) ? 'entries' : 'writes'}\na second`,
+      'MiB/s',
+      'p50',
+      'p99',
+      'samples',
+    ],
     rows: isFixed(run) ? run.steps.flatMap((step) => fixedRows(run, step)) : searched.map((it) => searchRow(run, it)),
   };
 }
@@ -128,7 +143,7 @@ const tailsTable = (run: BenchRun): Table => ({
 
 /** Returns a sentence for each kind of limit, with the results that it limits. The headline's evidence is not repeated. */
 export function limitsOf(run: BenchRun): string[] {
-  const [main] = leadingAnswers(run);
+  const [main] = run.disk === undefined ? leadingAnswers(run) : [];
   const others = run.answers.filter((it) => it !== main && it.limit !== null);
   return [...new Set(others.map(({ limit }) => limit!.kind))].map((kind) => {
     const alike = others.filter(({ limit }) => limit!.kind === kind);
@@ -158,7 +173,7 @@ export const stagesTable = (run: BenchRun): Table => ({
 /** The tables that both `--details` and the page show. */
 export const tablesOf = (run: BenchRun): Table[] => [
   hostsTable(run.hardware),
-  aloneTable(run.hardware),
+  run.disk === undefined ? aloneTable(run.hardware) : probeTable(run.disk),
   run.sustained?.hardware ? aloneTable(run.sustained.hardware, 'after') : tailsTable(run),
   ...(run.machine ? [costTable(run.machine)] : []),
 ];
@@ -170,13 +185,15 @@ const LOADS: Readonly<Record<WorkloadName, string>> = {
   kv: 'SETs by the Redis protocol',
   machine: 'Your commands',
   journal: 'Durable appends',
+  log: 'Appends to a replicated log',
   read: 'Reads of the log',
   get: 'Reads at random',
   scan: 'Reads in order',
 };
 
 /** Says in a few words what was written, and to how many drives. */
-export function subjectOf({ steps, hardware, environment: { scribes } }: BenchRun): string {
+export function subjectOf({ steps, hardware, disk, environment: { scribes } }: BenchRun): string {
+  if (disk !== undefined) return 'Durable writes in each layer; the three nodes share this host and drive';
   const { workload, mode } = steps[0]!.load;
   if (scribes === null) return `${LOADS[workload]} ${isReading(workload) ? 'from' : 'to'} ${mode}`;
   const isShared = hardware.scribes.some((it) => sharersOf(hardware, it).length > 1);
@@ -184,16 +201,27 @@ export function subjectOf({ steps, hardware, environment: { scribes } }: BenchRu
   return `${LOADS[workload]} to ${formatCounted(scribes, 'scribe')}${drives}`;
 }
 
+/** Names the directory, the device and the file system, if the run has started the system itself. */
+export function placeOf({
+  environment: { directory },
+  hardware,
+}: Pick<BenchRun, 'environment' | 'hardware'>): string[] {
+  const disk = hardware.scribes[0]?.disk;
+  if (directory == null) return [];
+  return [`In ${directory}${disk ? `, on ${disk.device ?? 'an unknown device'} with ${disk.fileSystem}` : ''}`];
+}
+
 const MODES: Readonly<Record<string, string>> = {
   embedded: 'through a worker in this process',
   client: 'through a worker in another process',
-  nodes: 'as a client of nodes with TLS',
+  nodes: 'through nodes with TLS',
+  ReplicatedLog: 'through nodes with TLS',
   'running cluster': 'a running cluster',
 };
 
 /** Returns a one-line heading that describes the workload and the system under test. */
 export function headingOf(run: BenchRun): string {
-  const { mode, compressibility } = run.steps[0]!.load;
+  const { mode, compressibility } = run.steps.at(-1)!.load;
   const { scribes, writeMode, transport, directIo } = run.environment;
   const system = [
     scribes !== null && `${MODES[mode] ?? mode}; links: ${transport}`,

@@ -13,11 +13,13 @@
  */
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatCount } from '../../base/format.ts';
+import type { DiskProbe } from '../../storage/journal-tools.ts';
 import type { Hardware } from '../load/hardware.ts';
 import type { LoadOptions, Target } from '../load/load.ts';
 import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { faultsOf } from '../load/recorder.ts';
+import { SpaceWatch } from '../load/space.ts';
 import type { MeasuredSystem, Subject } from '../load/subject.ts';
 import { isReading } from '../load/workload.ts';
 import type { MachineCosts } from '../machine/costs.ts';
@@ -58,6 +60,8 @@ export interface BenchRun {
    * or null if it never dropped. `hardware` is a second measurement after the load, or null if none was possible.
    */
   sustained?: { readonly dropSecond: number | null; readonly hardware: Hardware | null };
+  /** The disk alone. Present only if the run measured each layer (layers.ts). */
+  readonly disk?: DiskProbe;
   /** The cost of each command. Present only if the run used the user's own state machine. */
   readonly machine?: MachineCosts;
   /** False if the run was aborted, or if it ended early because all calls of a load failed. */
@@ -128,10 +132,15 @@ export const fixedLoads =
 /** Measures the hardware, runs the plan, and then reads back the acknowledged writes to check that none was lost. */
 export async function runPlan(subject: Subject, plan: Plan, options: RunOptions): Promise<BenchRun> {
   const { compressibility, progress } = options;
-  // Aborted when all calls of a load fail. Otherwise we would keep calling a dead system, possibly for a whole day.
+  // Aborted when the disk is nearly full, or when all calls of a load fail. Otherwise we would keep calling a dead system,
+  // possibly for a whole day.
   const broken = new AbortController();
-  const signal = AbortSignal.any([options.signal, broken.signal]);
   const { system, mode } = subject;
+  using _space = new SpaceWatch(system.directory, ({ message }) => {
+    options.note(`bench: ${message}`);
+    broken.abort();
+  });
+  const signal = AbortSignal.any([options.signal, broken.signal]);
   const environment = describeEnvironment(system); // read it now, before the benchmark raises the load average
   for (const doubt of await doubtsAtStart(system)) options.note(`bench: ${doubt}`);
   options.note('bench: measuring the idle disks and links, and then the loads');
@@ -154,7 +163,7 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
       throw new ScriptoriumError('ABORTED', 'stopped before any load was measured, so there is no report');
     let store = '';
     const showProgress = (rate: number, failed: number): void =>
-      show(`${phase}${store}: ${formatCount(rate)} IOPS, ${failed} failed`);
+      show(`${phase}${store}: ${formatCount(rate)}/s, ${failed} failed`);
     const onProgress: LoadOptions['onProgress'] = ({ lastSecond: last, failed }) =>
       last && showProgress(last.acknowledged, failed);
     const given = {

@@ -48,7 +48,8 @@ export function nameOf({ load }: Pick<BenchReport, 'load'>, steps: readonly Benc
   if (load.workload === 'read') return `${formatCounted(load.queueDepth, 'reader')}, 1 MiB per call`;
   const differs = (field: 'batch' | 'blockSize'): boolean => steps.some((other) => other.load[field] !== load[field]);
   const batch = differs('batch') ? `, ${load.batch} per call` : '';
-  return `${callersOf(load)}${batch}${differs('blockSize') ? `, ${formatSize(load.blockSize)}` : ''}`;
+  const layer = steps.some((other) => other.load.mode !== load.mode) ? `${load.mode}, ` : '';
+  return `${layer}${callersOf(load)}${batch}${differs('blockSize') ? `, ${formatSize(load.blockSize)}` : ''}`;
 }
 
 /**
@@ -74,19 +75,19 @@ export const answeringSteps = (run: BenchRun): BenchReport[] =>
   isFixed(run) ? run.steps : [...new Set(run.answers.map((answer) => stepOf(run, answer)))];
 
 export const formatIn = (unit: Answer['unit'], value: number): string =>
-  unit === 'µs' ? formatMicros(value) : unit === 'bytes/s' ? formatSpeed(value) : `${formatCount(value)} IOPS`;
+  unit === 'µs' ? formatMicros(value) : unit === 'bytes/s' ? formatSpeed(value) : `${formatCount(value)} ${unit}`;
 
 export const formatRange = ({ unit, range }: Answer): string =>
   range?.map((it) => formatIn(unit, it)).join(' to ') ?? '';
 
-/** Whether every acknowledged write was found, or has been replaced by a snapshot. */
+/** Whether every acknowledged write was found, or has been dropped on purpose. */
 const isComplete = ({ acknowledged, found, inSnapshot }: ReadBack): boolean => found + inSnapshot === acknowledged;
 
 function foundOf(readBack: ReadBack): string {
   const { of, acknowledged, found, inSnapshot } = readBack;
   const share = isComplete(readBack) ? 'all' : `only ${formatCount(found + inSnapshot)} of`;
   const what = of === 'keys' ? 'keys hold their last acknowledged value' : 'acknowledged writes are accounted for';
-  const where = `: ${formatCount(found)} were read back, and a snapshot has replaced the older ones`;
+  const where = `: ${formatCount(found)} were read back, and the older ones were dropped to save space`;
   return `${share} ${formatCount(acknowledged)} ${what}${inSnapshot === 0 ? '' : where}`;
 }
 
@@ -96,7 +97,7 @@ const clauses = (...all: string[]): string => all.filter((text) => text !== '').
 function whyNoRate(run: BenchRun, answer: Answer): string {
   const { load, result } = stepOf(run, answer);
   const { p99, count } = result.latencyMicros;
-  const lowest = `even at ${formatCount(load.rate ?? 0)} IOPS`;
+  const lowest = `even at ${formatCount(load.rate ?? 0)} writes/s`;
   if (p99 <= run.p99Micros!) return `the system fell behind ${lowest}`;
   return `${lowest} it was ${formatMicros(p99)} (${formatCounted(count, 'sample')}); try a higher --p99`;
 }
@@ -207,12 +208,18 @@ function dropTile({ dropSecond }: NonNullable<BenchRun['sustained']>): Tile {
  */
 export function leadingAnswers(run: BenchRun): Answer[] {
   const { answers } = run;
+  if (run.disk !== undefined) return answers.toReversed();
   if (run.sustained !== undefined) return [...answers.slice(2), ...answers.slice(0, 2)];
   if (isFixed(run)) return answers.filter((answer) => stepOf(run, answer) === bestOf(run.steps));
-  return answers.toSorted((left, right) => KINDS.indexOf(left.kind) - KINDS.indexOf(right.kind));
+  // The highest of the maximum rates comes first, so that no row of the table exceeds the headline.
+  return answers.toSorted(
+    (left, right) =>
+      KINDS.indexOf(left.kind) - KINDS.indexOf(right.kind) || (left.kind === 'maximum' ? right.value - left.value : 0),
+  );
 }
 
 export function headlineOf(run: BenchRun): Headline {
+  if (run.disk !== undefined) return { warnings: warningsOf(run), tiles: [verdictOf(run)] };
   // A search has several results of one kind. Only the first gets a tile, and the table has them all.
   const answers = leadingAnswers(run).filter(({ kind }, at, all) => kind === undefined || kind !== all[at - 1]?.kind);
   const limit = answers[0]?.limit;
@@ -250,7 +257,7 @@ const shortfallOf = (step: BenchReport): string[] =>
   step.load.rate === null || failedCalls(step.result) > 0 || isKeptUp(step)
     ? []
     : [
-        `only ${formatCount(step.result.throughput)} IOPS were reached, so the latencies grow with the length of the run`,
+        `only ${formatCount(step.result.throughput)} a second were reached, so the latencies grow with the length of the run`,
       ];
 
 /** Warns, once for all of them, if the main result or a rate within the p99 is too noisy to be reproduced. */
@@ -265,7 +272,7 @@ function spreadOf(run: BenchRun): string[] {
 }
 
 /** Explains a seeming contradiction: a closed load kept the p99 at twice the rate that the search has found, or more. */
-function hiddenStallsOf(run: BenchRun): string[] {
+export function hiddenStallsOf(run: BenchRun): string[] {
   const kept = answeringSteps(run).filter(({ result }) => result.latencyMicros.p99 <= (run.p99Micros ?? 0));
   const isBeaten = (answer: Answer): boolean => {
     const { batch, blockSize } = stepOf(run, answer).load;
@@ -314,7 +321,6 @@ export function warningsOf(run: BenchRun): string[] {
       if (disk.p50Micros < SLOWER * needed) return [];
       return `The ${driveName(hardware, scribe)} takes ${formatMicros(disk.p50Micros)} for a write. A quorum needs it only when another scribe fails.`;
     }),
-    ...hiddenStallsOf(run),
     ...spreadOf(run),
   ];
 }
@@ -323,5 +329,7 @@ export function warningsOf(run: BenchRun): string[] {
 export const noticesOf = (run: BenchRun): string[] => [
   ...freshSegmentsOf(run.hardware),
   ...aboutFixedLoads(run, lateCallsOf),
-  ...(run.readBack === null ? ['The writes were not read back. `bench --help` says when --verify does that.'] : []),
+  ...(run.readBack === null && run.disk === undefined
+    ? ['The writes were not read back. `bench --help` says when --verify does that.']
+    : []),
 ];

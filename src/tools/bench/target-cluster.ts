@@ -3,6 +3,9 @@
 import { fileURLToPath } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { silentLogger } from '../../base/log.ts';
+import type { EmbeddedNode } from '../../embed/node.ts';
+import { startNode } from '../../embed/start-node.ts';
 import { describeTransport } from '../../net/links/links.ts';
 import { readScribeLog } from '../../net/rpc/log-reader.ts';
 import {
@@ -18,11 +21,14 @@ import type { WorkerStatus } from '../../net/status/status.ts';
 import { Client } from '../../node/client/client.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
+import type { BatchLimits } from '../../node/worker/proposals/batch-limits.ts';
 import { archiveStats } from '../../ops/archive/service/status.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { startWorker } from '../../start-worker.ts';
+import type { WriteOptions } from '../../storage/journal-types.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
-import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
+import { type LocalCluster, type ServerOptions, startLocalCluster } from '../cluster/local-cluster.ts';
+import { until } from '../cluster/until.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { type HostNames, observe } from './host-observer.ts';
@@ -31,12 +37,26 @@ import { type HostNames, observe } from './host-observer.ts';
  * What a new cluster consists of:
  * - `embedded`: separate scribes, and one worker inside the benchmark process.
  * - `client`: separate scribes, and one worker in a process of its own.
- * - `nodes`: applications that call `startNode`, with TLS. The benchmark process is their client.
+ * - `nodes`: applications that call `startNode`, with TLS. The benchmark process is one of them, and leads. With several
+ *   shards, it is their client instead.
  */
 type Mode = 'embedded' | 'client' | 'nodes';
 
+/** The settings that decide how writes are batched. */
+export const ENGINE_SETTINGS = [
+  'writeMode',
+  'blocksInFlight',
+  'maxBlockBytes',
+  'lingerMicros',
+  'maxBatchBytes',
+  'maxBatchesInFlight',
+] as const;
+export type EngineSettings = Pick<WriteOptions & BatchLimits, (typeof ENGINE_SETTINGS)[number]>;
+
 export interface TargetCluster extends MeasuredSystem {
   readonly service: LogService;
+  /** The node in this process, if there is one. It is also the `service`. */
+  readonly node?: EmbeddedNode;
   /** The service of each shard by its number, if the benchmark has started several. `service` is then the first. */
   readonly shards?: ReadonlyMap<number, LogService>;
   /** The server processes, if the benchmark started the cluster. Null for a cluster that was already running. */
@@ -60,6 +80,8 @@ export interface OwnClusterOptions {
   readonly basePort: number;
   readonly allowBuffered: boolean;
   readonly transport: 'auto' | 'uws' | 'ws';
+  /** Further options of the servers. */
+  readonly engine?: EngineSettings;
   /** Bytes of log after which a worker in this process takes a snapshot; 0 for never. */
   readonly snapshotLogBytes?: number;
 }
@@ -86,6 +108,8 @@ async function systemOf(contacts: Contacts, leader: WorkerStatus, names: HostNam
 
 /** A worker inside the benchmark process listens on `basePort + WORKER_PORT`. */
 const WORKER_PORT = 20;
+/** The zone of a node in the benchmark process. The cluster prefers it for the leader. */
+const OWN_ZONE = 'bench';
 
 /** Starts a temporary cluster on this machine. Closing it stops the servers and removes their data. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<TargetCluster> {
@@ -98,13 +122,33 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   };
   try {
     const machine = options.machine && fileURLToPath(options.machine);
+    const hasOwnNode = mode === 'nodes' && (options.shards ?? 1) === 1;
+    const settings = { ...options.engine, allowBuffered, transport, ...(hasOwnNode && { leaderZone: OWN_ZONE }) };
+    let starting: Promise<EmbeddedNode> | undefined;
+    closers.push(
+      async () =>
+        await starting?.then(
+          (node) => node.stop(),
+          () => {},
+        ),
+    );
+    const startFirstNode: ServerOptions['startFirstNode'] = (place) =>
+      (starting ??= startNode({
+        ...settings,
+        ...place,
+        zone: OWN_ZONE,
+        machine: options.machine ?? KEY_VALUE_STORE,
+        settings: options.settingsOfMachine,
+        logger: silentLogger,
+      }));
     const cluster = await startLocalCluster({
+      ...(hasOwnNode && { startFirstNode }),
       directory,
       basePort,
       scribes,
       workers,
       shape: mode === 'nodes' ? 'nodes' : 'separate',
-      settings: { allowBuffered, transport },
+      settings,
       machine,
       machineSettings: options.settingsOfMachine,
       shards: options.shards,
@@ -114,14 +158,17 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     const { security, release } = await openSecurity(tls);
     closers.push(async () => release());
     const pids = [process.pid, ...[...cluster.processes.values()].map(({ pid }) => pid)];
-    const node = mode === 'embedded' ? await startWorkerHere(cluster, options) : null;
-    closers.push(async () => node?.stop());
-    const addresses = (node === null ? cluster.workers : [node]).map(({ address }) => address);
+    const worker = mode === 'embedded' ? await startWorkerHere(cluster, options) : null;
+    closers.push(async () => worker?.stop());
+    const node = await starting;
+    if (node !== undefined)
+      await node.ready().then(() => until('this node to lead', () => node.leader?.isSelf || undefined));
+    const addresses = (worker === null ? cluster.workers : [worker]).map(({ address }) => address);
     const shards = new Map<number, LogService>();
     const leaders: WorkerStatus[] = [];
     for (const shard of cluster.shards) {
       leaders.push(await awaitLeader(addresses, { access: firstCluster(security, shard) }));
-      const service = node ?? (await Client.connect({ workers: addresses, shard, tls }));
+      const service = worker ?? node ?? (await Client.connect({ workers: addresses, shard, tls }));
       if (service instanceof Client) closers.push(() => service.close());
       shards.set(shard, service);
     }
@@ -134,7 +181,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       mode,
     );
     closers.push(async () => system.close());
-    return { ...system, service, ...(shards.size > 1 && { shards }), local: cluster, pids, directory, close };
+    const served = { service, ...(node !== undefined && { node }), ...(shards.size > 1 && { shards }) };
+    return { ...system, ...served, local: cluster, pids, directory, close };
   } catch (error) {
     await close();
     throw error;
@@ -143,7 +191,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
 
 const startWorkerHere = (
   cluster: LocalCluster,
-  { basePort, transport, snapshotLogBytes, machine, settingsOfMachine }: OwnClusterOptions,
+  { basePort, transport, snapshotLogBytes, machine, settingsOfMachine, engine }: OwnClusterOptions,
 ): Promise<WorkerNode> =>
   startWorker(
     { peers: cluster.peers },
@@ -153,6 +201,8 @@ const startWorkerHere = (
       port: basePort + WORKER_PORT,
       machine: machine === undefined ? KEY_VALUE_STORE : { module: machine, settings: settingsOfMachine },
       ...(snapshotLogBytes !== undefined && { snapshotLogBytes }),
+      maxBatchBytes: engine?.maxBatchBytes,
+      maxBatchesInFlight: engine?.maxBatchesInFlight,
       transport,
     },
   );

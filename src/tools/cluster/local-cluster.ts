@@ -7,7 +7,7 @@
  * dies is not restarted automatically, so that its failure can be observed.
  */
 
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
@@ -58,6 +58,8 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   /** Flags for the Node.js executable: `nodeFlags` for every server, and `workerNodeFlags` for workers only. */
   readonly nodeFlags?: readonly string[];
   readonly workerNodeFlags?: readonly string[];
+  /** Starts the first node in this process, in place of a child process. It may be called again, and must stop the node itself. */
+  startFirstNode?(place: Pick<NodeSettings, 'directory' | 'address' | 'peers'> & { secret: Buffer }): Promise<unknown>;
   /** The output of each server is appended to `NAME.log` in this directory. */
   readonly logDirectory?: string;
   /** A prefix for the names of the log files, so that several clusters can share `logDirectory`. */
@@ -265,6 +267,11 @@ export class LocalCluster {
     const { address, behind: listen, directory } = this.scribes.find((it) => it.id === id)!;
     const { machine, machineSettings, shards, settings } = this.options;
     if (!existsSync(this.#secretFile)) writeFileSync(this.#secretFile, randomHex(32), { mode: OWNER_ONLY });
+    const { startFirstNode } = this.options;
+    if (startFirstNode !== undefined && id === this.scribes[0]!.id)
+      return startFirstNode({ directory, address, peers: this.peers, secret: readFileSync(this.#secretFile) }).then(
+        () => {},
+      );
     const own = {
       directory,
       address,

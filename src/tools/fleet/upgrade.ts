@@ -113,40 +113,8 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   for (const state of outdated)
     if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
   // Delete old releases only if this upgrade has restarted every server. Otherwise a server may still run from an old
-  // release, because `upgradeWithoutRestart` switches the symlinks of running servers.
+  // release, because `tune --apply` of version 0.3.0 switched the symlinks of running servers.
   const finish = outdated.length === fleet.servers.length ? keepOnly : useRelease.bind(null, fleet);
   await onEach(fleet.hosts, (host) => host.must('finish the upgrade', finish(host, wanted.get(host)!)));
   return outdated.length;
-}
-
-/**
- * Rejects with CHANGE_REFUSED unless all servers already use the package and settings of this machine.
- *
- * Call this function before you change a setting. Otherwise, uploading the setting could also deploy unrelated local
- * changes, because a release contains the whole package and all settings.
- */
-export async function assertUpgraded(fleet: Fleet): Promise<void> {
-  const releaseFor = releasesFor(fleet.home);
-  await onEach(fleet.hosts, async (host) => {
-    const { name } = releaseFor((await probe(fleet, host)).system);
-    if ((await statesOn(fleet, host)).some(({ release }) => release !== name))
-      throw new ScriptoriumError(
-        'CHANGE_REFUSED',
-        "the host's package or settings differ from the local ones; run `fleet upgrade` first",
-      );
-  });
-}
-
-/**
- * Uploads a new release, which the servers use from their next start. This lets a setting that was changed at run time
- * survive a restart. Use it only if the servers already run with all the settings of the new release.
- */
-export async function upgradeWithoutRestart(fleet: Fleet, progress: Progress): Promise<void> {
-  const releaseFor = releasesFor(fleet.home);
-  await onEach(fleet.hosts, async (host) => {
-    const facts = await probe(fleet, host);
-    const release = releaseFor(facts.system);
-    await bringRelease(host, facts, release, progress);
-    await host.must('link the package', `${useRelease(fleet, host, release.name)}\n${syncFolder(host)}`);
-  });
 }

@@ -90,7 +90,7 @@ export function driveName(hardware: Hardware, scribe: ScribeHardware): string {
 
 /** Warns if `directory` is on the root file system, because a cloud's fast drive must usually be mounted first. */
 export const doubtsAboutPlace = (directory: string): string[] =>
-  statSync(directory).dev === statSync('/').dev
+  statSync(directory, { throwIfNoEntry: false })?.dev === statSync('/').dev
     ? [`${directory} is on the root file system. If you meant another drive, press Ctrl+C and mount it.`]
     : [];
 

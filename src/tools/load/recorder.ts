@@ -37,6 +37,11 @@ export interface Recorded {
   readonly serviceMicros: Latencies;
   /** All latencies, in HdrHistogram's compressed format V2, in microseconds. */
   readonly histogram: string;
+  /**
+   * The latencies that belong to no element of `perSecond`, encoded like `histogram`: those of a last, partial second, and of
+   * the calls that were still unanswered. Absent if there are none.
+   */
+  readonly restHistogram?: string;
   /** Number of calls that were still unanswered at the end of the measured time. */
   readonly openAtEnd: number;
   /** Longest time without an acknowledgement, in microseconds. */
@@ -52,6 +57,7 @@ export class Recorder {
   readonly #latencies = new LatencyHistogram();
   readonly #service = new LatencyHistogram();
   readonly #thisSecond = new LatencyHistogram();
+  readonly #rest = new LatencyHistogram();
   readonly #errors: Record<string, number> = {};
   readonly #perSecond: Second[] = [];
   #windows: readonly LatencyHistogram[] = [];
@@ -118,6 +124,7 @@ export class Recorder {
     if (nowMillis > this.#endMillis) {
       this.#openAtEnd += 1;
       this.#latencies.record(nowMillis - dueMillis);
+      this.#rest.record(nowMillis - dueMillis);
     } else {
       this.passed(nowMillis);
       this.#thisSecond.record(nowMillis - dueMillis);
@@ -131,6 +138,7 @@ export class Recorder {
     this.#openAtEnd += calls;
     for (const window of this.#windows) window.record(nowMillis - dueMillis, calls);
     this.#latencies.record(nowMillis - dueMillis, calls);
+    this.#rest.record(nowMillis - dueMillis, calls);
   }
 
   /** Appends a result to `perSecond` for each second that has ended by `nowMillis`. */
@@ -156,6 +164,7 @@ export class Recorder {
   /** Ends the measured time. The waiting times of calls that are still open may be recorded later. */
   end(nowMillis: number): void {
     this.passed(nowMillis);
+    if (this.#thisSecond.count > 0) this.#rest.add(this.#thisSecond);
     this.#keepThisSecond();
     this.#endMillis = nowMillis;
   }
@@ -174,6 +183,7 @@ export class Recorder {
       latencyMicros: this.#latencies.summary(),
       serviceMicros: this.#service.summary(),
       histogram: this.#latencies.encoded(),
+      ...(this.#rest.count > 0 && { restHistogram: this.#rest.encoded() }),
       openAtEnd: this.#openAtEnd,
       longestGapMicros: Math.round(Math.max(this.#longestGapMillis, endMillis - this.#lastMillis) * 1000),
       errors: { ...this.#errors }, // a copy, so that calls that fail later, when their client closes, do not count

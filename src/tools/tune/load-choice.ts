@@ -1,8 +1,8 @@
 /**
  * Chooses the best load from the measurements of `scriptorium tune`. A load is a number of calls in flight and a number
- * of commands per call. The goal is the user's latency limit. `keeps`, `kept` and `isKept` refer to meeting that goal.
+ * of commands per call. The goal is the user's latency limit. `keeps` and `kept` refer to meeting that goal.
  */
-import type { Latencies, Percentile } from '../load/latencies.ts';
+import type { Latencies } from '../load/latencies.ts';
 import { type Goal, keeps, percentileOf } from './goal.ts';
 
 export interface Load {
@@ -22,41 +22,28 @@ export interface Point extends Load {
   readonly calmestMicros: Latencies;
 }
 
-export interface LoadChoice {
-  /** The recommended load. */
-  readonly point: Point;
-  /** The load with the highest throughput among those that meet the goal. */
-  readonly best: Point;
-  /** False if no load meets the goal. `point` and `best` are then both the load with the lowest latency. */
-  readonly isKept: boolean;
-}
+/** Throughputs that differ by less than this share cannot be told apart. */
+export const WORTH = 0.1;
+/** A load is chosen only if its latency stays below this share of the goal, because a longer run meets longer pauses. */
+const MARGIN = 0.7;
 
-/** More calls in flight, or a change of settings, is recommended only if throughput rises by more than this share. */
-export const WORTH = 0.05;
+/** Returns the stricter goal that a choice must meet. */
+export const withMargin = (goal: Goal): Goal => goal && { ...goal, belowMicros: MARGIN * goal.belowMicros };
 
-const inFlight = ({ queueDepth, batch }: Point): number => queueDepth * batch;
-
-const minBy = (points: readonly Point[], metric: (point: Point) => number): Point | undefined =>
-  points.toSorted((left, right) => metric(left) - metric(right) || left.batch - right.batch)[0];
+const highestOf = (points: readonly Point[]): number => Math.max(...points.map(({ throughput }) => throughput));
 
 /**
- * Chooses the load to recommend. The candidates are the loads that meet the goal and reach 95 % of the best throughput.
- * The candidate with the fewest commands in flight wins, because it has about the lowest latency: by Little's law,
- * latency = commands in flight / throughput, and all candidates have about the same throughput.
- * Returns null if `points` is empty.
+ * Chooses the load to recommend. The candidates meet the goal with a margin, and are as fast as the fastest such load. The
+ * simplest candidate wins: the one with the smallest batch, and then with the fewest calls in flight. If there is no
+ * candidate, the load with the lowest latency wins. Returns undefined if `points` is empty.
  */
-export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | null {
-  const kept = points.filter(({ latencyMicros }) => keeps(goal, latencyMicros));
-  const best = minBy(kept, ({ throughput }) => -throughput);
-  if (best !== undefined) {
-    const point = minBy(
-      kept.filter(({ throughput }) => throughput >= (1 - WORTH) * best.throughput),
-      inFlight,
-    );
-    return { point: point ?? best, best, isKept: true };
-  }
-  const point = minBy(points, ({ latencyMicros }) => latencyMicros[percentileOf(goal)]);
-  return point === undefined ? null : { point, best: point, isKept: false };
+export function chooseLoad(points: readonly Point[], goal: Goal): Point | undefined {
+  const kept = points.filter(({ latencyMicros }) => keeps(withMargin(goal), latencyMicros));
+  const latencyOf = ({ latencyMicros }: Point): number => latencyMicros[percentileOf(goal)];
+  if (kept.length === 0) return points.toSorted((left, right) => latencyOf(left) - latencyOf(right))[0];
+  return kept
+    .filter(({ throughput }) => throughput >= (1 - WORTH) * highestOf(kept))
+    .sort((left, right) => left.batch - right.batch || left.queueDepth - right.queueDepth)[0];
 }
 
 /** The first, short measurements of a load may be off by this share. */
@@ -67,12 +54,11 @@ const FIRST_TOLERANCE = 0.25;
  * percentiles of a few short windows, so a load qualifies by the latencies of its calmest window.
  */
 export function contendersOf(points: readonly Point[], goal: Goal): readonly Point[] {
-  const choice = chooseLoad(points, goal);
-  if (choice === null) return [];
-  const loose = goal && { ...goal, belowMicros: goal.belowMicros * (1 + FIRST_TOLERANCE) };
-  const minThroughput = (1 - FIRST_TOLERANCE) * choice.best.throughput;
+  const chosen = chooseLoad(points, goal);
+  if (chosen === undefined) return [];
+  const minThroughput = (1 - FIRST_TOLERANCE) * chosen.throughput;
   return points.filter(
-    (point) => point === choice.point || (keeps(loose, point.calmestMicros) && point.throughput >= minThroughput),
+    (point) => point === chosen || (keeps(goal, point.calmestMicros) && point.throughput >= minThroughput),
   );
 }
 
@@ -89,15 +75,5 @@ export function isFarBeyond({ queueDepth, batch }: Load, points: readonly Point[
     points.filter((point) => point.batch === batch),
     null,
   );
-  return enough !== null && queueDepth > 4 * enough.point.queueDepth;
-}
-
-/** Returns the points that no other point beats in both throughput and latency, in order of rising throughput. */
-export function frontierOf(points: readonly Point[], percentile: Percentile): readonly Point[] {
-  const frontier: Point[] = [];
-  for (const point of points.toSorted((left, right) => right.throughput - left.throughput)) {
-    const lowest = frontier.at(-1)?.latencyMicros[percentile] ?? Number.POSITIVE_INFINITY;
-    if (point.latencyMicros[percentile] < lowest) frontier.push(point);
-  }
-  return frontier.reverse();
+  return enough !== undefined && queueDepth > 4 * enough.queueDepth;
 }

@@ -1,17 +1,112 @@
-/**
- * Renders the report of `scriptorium tune` as an HTML page: the recommendation, a chart of latency against throughput,
- * and a heat map of all measured loads.
- */
-import { formatCount, formatMicros } from '../../base/format.ts';
+/** Turns the report of `scriptorium tune` into a page, which both a terminal and a browser show. */
+import { formatCount, formatCounted, formatMicros, formatSize, formatSpan, formatSpeed } from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
-import { pageOf, type Table } from '../../ops/web/report-page.ts';
+import { type Page, phraseTile, type Table, type Tile } from '../../ops/web/report-page.ts';
 import { aloneTable, hostsTable, onHosts } from '../bench/host-tables.ts';
 import { loadCurves } from '../bench/load-curves.ts';
-import { caveatsOf, codeOf, headlineOf, reasonsOf, settingsFileOf, unitOf } from './describe.ts';
+import { placeOf } from '../bench/run-table.ts';
+import { limitTile } from '../bench/summary.ts';
+import { freshSegmentsOf } from '../load/hardware.ts';
+import { doubtsAbout, doubtsAboutSamples } from '../load/noise.ts';
+import { refusalsOf } from '../machine/costs.ts';
 import { percentileName, percentileOf } from './goal.ts';
 import { isSameLoad, type Point } from './load-choice.ts';
-import { loadsTableOf, settingsTableOf } from './tables.ts';
-import { isMachine, type TuneReport } from './tune.ts';
+import { type TuneReport, verdictOf } from './tune.ts';
+
+const SUBJECTS: Readonly<Record<TuneReport['workload'], string>> = {
+  journal: 'A DurableLog',
+  log: 'A ReplicatedLog on three nodes that share this host and drive',
+  synthetic: 'A running cluster, without its state machine',
+  typed: 'Your state machine',
+  bytes: 'Your state machine',
+};
+
+/** Returns the reasons not to trust the answer. */
+const doubtsOf = ({ noise, isComplete, choice, goal, absences, refusedShare }: TuneReport): string[] => [
+  ...doubtsAbout(noise),
+  ...absences,
+  ...(isComplete ? [] : ['The measurement ended before its answer was confirmed.']),
+  ...refusalsOf({ commands: [], refusedShare }),
+  ...doubtsAboutSamples(choice.point.latencyMicros, percentileOf(goal)),
+];
+
+function verdictTile(report: TuneReport): Tile {
+  const { goal, thrown, confirmedSeconds } = report;
+  const label = 'Verdict';
+  const held = `for ${formatSpan(1000 * confirmedSeconds)} of steady arrivals`;
+  switch (verdictOf(report)) {
+    case 'machine errors':
+      return { label, value: '✗ Machine errors', note: thrown!, health: 'bad' };
+    case 'cannot tell':
+      return { label, value: '? Cannot tell', note: 'do not rely on the figures below', health: 'warning' };
+    case 'missed':
+      return {
+        label,
+        value: '✗ Target missed',
+        note: `no load ${goal ? `kept ${goal.text}` : 'kept up'} ${held}`,
+        health: 'bad',
+      };
+    case 'confirmed': {
+      const note = `${goal?.text ?? 'the rate'} held ${held}, measured after the choice`;
+      return { label, value: '✓ Confirmed', note, health: doubtsOf(report).length === 0 ? 'good' : 'warning' };
+    }
+  }
+}
+
+function settingsTile({ workload, settings, choice: { blocksInFlight } }: TuneReport): Tile {
+  const times = (value: number): string =>
+    `${settings.find((it) => it.blocksInFlight === value)!.ratio.median.toFixed(2)} ×`;
+  if (blocksInFlight !== null)
+    return phraseTile(
+      'Settings',
+      `blocksInFlight ${blocksInFlight}: it gave ${times(blocksInFlight)} the throughput of the default`,
+    );
+  if (workload !== 'journal')
+    return phraseTile('Settings', 'keep the defaults: the leader adapts its batches to the load');
+  const others = settings.map((it) => `${it.blocksInFlight} gave ${times(it.blocksInFlight)}`).join(' and ');
+  return phraseTile('Settings', others === '' ? 'not compared' : `the defaults are as good: blocksInFlight ${others}`);
+}
+
+function resultTiles(report: TuneReport): Tile[] {
+  const { goal, blockSize, choice } = report;
+  const { batch, queueDepth, throughput, latencyMicros } = choice.point;
+  const other = percentileOf(goal) === 'p50' ? 'p99' : 'p50';
+  return [
+    {
+      label: choice.isKept ? 'Best load' : 'Nearest load',
+      value: `batch ${formatCount(batch)}, queue depth ${formatCount(queueDepth)}`,
+      note: `${formatCounted(batch, 'record')} per call, ${formatCounted(queueDepth, 'call')} in flight`,
+    },
+    {
+      label: 'Rate',
+      value: `${formatCount(choice.isKept ? choice.rate! : throughput)} writes/s`,
+      note: `records of ${formatSize(blockSize)}, ${formatSpeed(throughput * blockSize)}`,
+    },
+    {
+      label: `Latency, ${percentileName(goal)}`,
+      value: formatMicros(latencyMicros[percentileOf(goal)]),
+      note: `${formatCounted(latencyMicros.count, 'sample')}, ${other} ${formatMicros(latencyMicros[other])}`,
+    },
+    settingsTile(report),
+  ];
+}
+
+/** Returns the code that makes the chosen load. Its `source` is the user's iterable, which may be asynchronous. */
+function codeOf({ workload, choice }: TuneReport): string {
+  const { batch, queueDepth } = choice.point;
+  const isLog = workload === 'journal' || workload === 'log';
+  const item = `${isLog ? 'record' : 'command'}${batch === 1 ? '' : 's'}`;
+  const method = `${isLog ? 'log.append' : 'node.propose'}${batch === 1 ? '' : 'Batch'}`;
+  const call =
+    workload === 'typed' ? '({ name, input }) => node.commands[name](input)' : `(${item}) => ${method}(${item})`;
+  return [
+    ...(choice.blocksInFlight === null
+      ? []
+      : [`const log = await DurableLog.open({ directory, blocksInFlight: ${choice.blocksInFlight} });`]),
+    `const window = new CallWindow(${queueDepth});${batch === 1 ? '' : ` // source yields arrays of ${batch} ${item}`}`,
+    `await window.forEach(source, ${call});`,
+  ].join('\n');
+}
 
 const distinct = (values: readonly number[]): readonly number[] =>
   [...new Set(values)].toSorted((left, right) => left - right);
@@ -31,7 +126,7 @@ function curvesOf(report: TuneReport): Chart {
       isChosen: isSameLoad(point, choice.point),
     }));
   return {
-    ...loadCurves(curves, percentileName(goal), unitOf(report)),
+    ...loadCurves(curves, percentileName(goal), 'writes'),
     isWide: true,
     ...(goal !== null && { goal: { value: goal.belowMicros, label: `target ${goal.text}` } }),
   };
@@ -50,7 +145,7 @@ function heatMap(report: TuneReport): Table {
     `${isSameLoad(point, choice.point) ? '→ ' : ''}${formatCount(point.throughput)}/s\n${formatMicros(point.latencyMicros[percentile])} (${formatCount(point.latencyMicros.count)})`;
   return {
     title: 'All loads',
-    note: `Throughput, and below it the ${percentileName(goal)} with its number of samples. The stronger the colour, the more throughput. → is the choice.`,
+    note: `Throughput, and below it the ${percentileName(goal)} with its number of samples. The stronger the colour, the more throughput. → is the choice. These are short measurements, so luck flatters some.`,
     head: ['queue depth', ...batches.map(batchName)],
     rows: rows.map(({ queueDepth, cells }) => [
       formatCount(queueDepth),
@@ -60,25 +155,21 @@ function heatMap(report: TuneReport): Table {
   };
 }
 
-export function pageOfTuning(report: TuneReport): string {
-  const file = settingsFileOf(report);
-  return pageOf({
-    title: `Tuning of batch sizes and queue depth${onHosts(report.hardware)}`,
-    subtitle: `${isMachine(report) ? 'your state machine' : `${report.workload}, values of ${formatCount(report.blockSize)} B`}; ${report.environment.time.slice(0, 16).replace('T', ' ')} UTC`,
-    ...headlineOf(report),
+export function tunePage(report: TuneReport): Page {
+  const { hardware, environment, limit } = report;
+  return {
+    title: `Tuning of batch size and queue depth${onHosts(hardware)}`,
+    subtitle: `${[SUBJECTS[report.workload], ...placeOf(report)].join('. ')}; ${environment.time.slice(0, 16).replace('T', ' ')} UTC`,
+    warnings: doubtsOf(report),
+    tiles: [verdictTile(report), ...resultTiles(report)],
+    limit: limit === null ? undefined : limitTile(limit),
+    code: [{ title: 'To paste into a program', text: codeOf(report) }],
     charts: [curvesOf(report)],
-    code: [
-      { title: 'To paste into a program', text: codeOf(report) },
-      ...(file === null ? [] : [{ title: 'To keep', text: file }]),
+    tables: [heatMap(report), aloneTable(hardware), hostsTable(hardware)],
+    summary: [
+      ...freshSegmentsOf(hardware),
+      ...(report.workload !== 'synthetic' ? [] : ['Your state machine will add time; use --machine to include it.']),
     ],
-    tables: [
-      settingsTableOf(report),
-      loadsTableOf(report),
-      heatMap(report),
-      aloneTable(report.hardware),
-      hostsTable(report.hardware),
-    ],
-    summary: [...reasonsOf(report), ...caveatsOf(report)],
     report,
-  });
+  };
 }

@@ -29,7 +29,6 @@ import { lostConnection, movedLead, options } from './options.ts';
 import { records } from './records.ts';
 import { isolate } from './shell.ts';
 import { activityOn, everythingOn } from './traces.ts';
-import { tuned } from './tuned.ts';
 
 // The commands of `fleet` under many faults. One host is entered as an unprivileged user, and the directory's name is
 // full of shell metacharacters.
@@ -165,7 +164,9 @@ async function fiveCommands(hosts: Hosts): Promise<void> {
   const page = operator.read('bench.html');
   for (const { name } of hosts.all) assert.ok(page.includes(name), `the report names ${name}`);
 
-  assert.match(await operator.run(`tune ${CLUSTER} --seconds 30`), /^Best load /m);
+  // These hosts share their processors, so `tune` may be unable to tell.
+  const tuned = await operator.start(`tune ${CLUSTER} --seconds 30 --p99 1s`).finished;
+  assert.match(tuned.stdout, /^(Confirmed|Cannot tell)/m);
 
   assert.match(await operator.run(`stress ${CLUSTER} ${POWER_LOSS}`), /^valid$/m);
 
@@ -173,38 +174,22 @@ async function fiveCommands(hosts: Hosts): Promise<void> {
   assert.deepEqual(await everythingOn(hosts), before);
 }
 
-// The controller is killed during `tune`, and during a partition by `stress`. The hosts must undo both by themselves.
+// The controller is killed during a partition by `stress`. The hosts must undo it by themselves.
 
 /** The longest lease, that of the machine for the records, ends after two minutes. Hosts that need this long are stuck. */
 const GIVE_UP_SECONDS = 300;
 /** Each poll starts several processes, so frequent polls would take the processors from the servers. */
 const POLL_MILLIS = 1000;
 
-interface Settings {
-  readonly isHealthy: boolean;
-  /** The settings of each server that answers, as JSON. */
-  readonly inForce: readonly string[];
-  readonly overrides: number;
-}
-
-async function settingsOf(operator: Operator): Promise<Settings> {
-  const { code, stdout } = await operator.start(`status ${CLUSTER} --json`, false).finished;
-  const inForce: string[] = [];
-  let overrides = 0;
-  JSON.parse(stdout || '{}', (key, value) => {
-    if (key === 'settings') inForce.push(JSON.stringify(value));
-    if (key === 'override' && value !== null) overrides += 1;
-    return value;
-  });
-  return { isHealthy: code === 0, inForce: inForce.sort(), overrides };
-}
-
 async function killedController(hosts: Hosts): Promise<void> {
   const operator = new Operator(hosts);
   await operator.fleetUp();
-  const poll = async () => ({ ...(await settingsOf(operator)), activity: (await activityOn(hosts)).sort() });
+  const poll = async () => ({
+    isHealthy: (await operator.start(`status ${CLUSTER}`, false).finished).code === 0,
+    activity: (await activityOn(hosts)).sort(),
+  });
   const before = await poll();
-  assert.ok(before.isHealthy && before.inForce.length === 2 * hosts.all.length, 'status shows all settings');
+  assert.ok(before.isHealthy);
 
   async function killDuring(command: string, isUnderWay: () => Promise<boolean>): Promise<void> {
     const running = operator.start(command);
@@ -218,7 +203,6 @@ async function killedController(hosts: Hosts): Promise<void> {
     console.log(`  killed; all was as before after ${secondsSince(killedAt)} s`);
   }
 
-  await killDuring(`tune ${CLUSTER} --apply --seconds 30`, async () => (await settingsOf(operator)).overrides > 0);
   const isCut = async () => (await activityOn(hosts)).some((line) => line.includes(' drop'));
   await killDuring(`stress ${CLUSTER} --faults partition --seconds 600 --workloads store`, isCut);
   await killDuring(`stress ${CLUSTER} --faults partition --seconds 600`, isCut);
@@ -250,10 +234,9 @@ const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise
   'bench says when the lead has moved away from its load': { hasOnlySsh: true, run: movedLead },
   'bench writes its report when ssh is disconnected': { hasOnlySsh: true, run: lostConnection },
   'five commands lead from fresh distant hosts to three reports and back': { delayMillis: 2, run: fiveCommands },
-  '`tune --apply` outlasts restarts, and can be undone': { hasOnlySsh: true, delayMillis: 15, run: tuned },
   'the commands of `fleet` bear faults and mistakes': { run: lifecycle },
   'a lost fleet is restored from its archive': { run: restored },
-  'the hosts undo what a killed tune or stress has changed': { run: killedController },
+  'the hosts undo what a killed stress has changed': { run: killedController },
   'stress finds scribes that acknowledge before their fsync': { hasOnlySsh: true, run: liarIsFound },
 };
 

@@ -21,7 +21,7 @@ async function follow(text: string, hosts: Hosts, operator: Operator): Promise<v
     'fleet up': `--ssh-config ${hosts.sshConfig}`,
     // These hosts share a few processors, and a search that finds no rate within its p99 fails.
     'bench --': '--seconds 12 --p99 1s',
-    tune: '--faults kill',
+    tune: '--seconds 12 --p99 1s',
   });
   const lines = [...text.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block]) => block!.split('\n'));
   assert.match(lines.join(), /fleet up.*bench.*stress.*fleet down/);
@@ -90,6 +90,5 @@ export async function upkeep(hosts: Hosts): Promise<void> {
   await operator.run('fleet down --yes');
   await run(blockOn('guides/fleet', '--from').replace(/"\$ARCHIVE_URL".*/, '/mnt/nvme/export'), sshConfig);
 
-  await run(blockOn('guides/fleet', 'tune'), '--seconds 12');
-  await run(blockOn('guides/stress', '--cluster'), '--seconds 12');
+  await run(blockOn('guides/stress', '--cluster'), '--faults kill');
 }

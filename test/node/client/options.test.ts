@@ -106,7 +106,6 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
   [(it) => client.status(it), CALL],
   [(it) => client.changeMembers({ kind: 'remove', scribeId: 'a' }, it), CALL],
   [(it) => client.changeMembers(it), [[{ kind: 'remove', scribeId: 'a', quorum: 1 }, /change\.quorum: unknown/]]],
-  [(it) => worker.limitBatches(it), NEEDED],
   [(it) => worker.setScribeAddresses(it), missing('scribes')],
   [
     (it) => api.committedCommands(it).next(),

@@ -35,8 +35,6 @@ function open(blobs: ScribeBackend['blobs'] = NO_BLOBS) {
       measureDisk: async () => TIMES,
       usage: () => assert.fail('no usage is asked for'),
       probeDisk: () => assert.fail('no probe is asked for'),
-      override: () => assert.fail('nothing is overridden'),
-      keepSettings: () => assert.fail('nothing is kept'),
     }),
     sent,
     closings,

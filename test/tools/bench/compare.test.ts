@@ -59,7 +59,9 @@ function failuresOf(all: readonly Contender[], share: number): string[] {
 }
 
 test('a gate fails a lower rate or a higher latency than its share allows', () => {
-  assert.deepEqual(failuresOf([steady, steady, fewer], 0.9), ['fewer: "Throughput" is 50 IOPS instead of 100 IOPS']);
+  assert.deepEqual(failuresOf([steady, steady, fewer], 0.9), [
+    'fewer: "Throughput" is 50 writes/s instead of 100 writes/s',
+  ]);
   assert.equal(failuresOf([steady, slower], 0.9).length, 2);
   assert.equal(gateOf([steady, slower], 0.8).outcome, 'passed');
 });
@@ -118,7 +120,7 @@ test('a gate fails a run of another workload', () => {
 });
 
 test('a gate fails a collapse of throughput, however wide its range is', () => {
-  assert.match(failuresOf([valued(100), valued(10)], 0.9).join(), /10 IOPS instead of 100 IOPS/);
+  assert.match(failuresOf([valued(100), valued(10)], 0.9).join(), /10 writes\/s instead of 100 writes\/s/);
 });
 
 test('a comparison with prices names the fastest and the cheapest contender separately', () => {

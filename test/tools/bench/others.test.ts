@@ -41,5 +41,5 @@ test('the table shows each other store below the same load, with a ratio', async
     resultsTable(run).rows.map(([name]) => name),
     ['queue depth 1', 'queue depth 64', '  lmdb'],
   );
-  assert.deepEqual(ratiosOf(run), ['queue depth 64: IOPS are 3.00 × lmdb']);
+  assert.deepEqual(ratiosOf(run), ['queue depth 64: the rate is 3.00 × lmdb']);
 });

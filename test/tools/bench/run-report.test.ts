@@ -25,7 +25,7 @@ test('the report of a search has each result with its samples, and the limit onc
   const text = describeRun(search);
   assert.match(
     text,
-    /^Verdict +✓ No errors: \d+ writes acknowledged\nMaximum rate +60,000 IOPS: 15 MiB\/s, block size 256 B/,
+    /^Verdict +✓ No errors: \d+ writes acknowledged\nMaximum rate +60,000 writes\/s: 15 MiB\/s, block size 256 B/,
   );
   assert.match(text, /^maximum rate +4 KiB +1,024 +60,000 +234 /m);
   assert.match(text, /^p99 ≤ 50 ms +256 B +~95 +47,300 +12 +2\.00 ms +2\.00 ms +189,200$/m);
@@ -45,13 +45,13 @@ test('a report with many doubts begins with them, is not green, and fits one scr
 
 test('a search that found no rate fails, still has a maximum, and draws no dot within the goal', () => {
   assert.equal(failureOf(missed)?.value, '! No rate within a p99 of 50.0 ms');
-  assert.match(describeRun(missed), /^Maximum rate +60,000 IOPS/m);
+  assert.match(describeRun(missed), /^Maximum rate +60,000 writes\/s/m);
   const dots = openPoints(missed, 'p99').filter(({ line }) => line.endsWith('256 B'));
   assert.ok(dots.length > 0 && dots.every(({ micros }) => micros > 50_000));
 });
 
 test('the maximum rate is never below the rate within the p99', async () => {
-  assert.match(describeRun(await madeUpSearch(() => 2, 20_000)), /^Maximum rate +47,300 IOPS/m);
+  assert.match(describeRun(await madeUpSearch(() => 2, 20_000)), /^Maximum rate +47,300 writes\/s/m);
 });
 
 test('a report explains a closed load that kept the p99 far above the rate that the search found', async () => {

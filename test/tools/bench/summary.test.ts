@@ -42,7 +42,7 @@ test('a run warns when its highest rate is too uncertain to be repeatable', () =
   const rate = { ...run.answers[0]!, name: 'Highest rate', value: 100 };
   assert.match(
     warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [89, 119] }] }),
-    /another run may give anything from 89 IOPS to 119 IOPS/,
+    /another run may give anything from 89 writes\/s to 119 writes\/s/,
   );
   assert.match(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: null }] }), /loads were too short/);
   assert.equal(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 112] }] }), '');
@@ -54,7 +54,7 @@ test('a run warns of a p99 with too few samples', async () => {
 
 test('a run warns of a given rate that it did not reach', () => {
   const steps = run.steps.map((step) => ({ ...step, load: { ...step.load, rate: 100 } }));
-  assert.match(warnings({ steps }), /^At 100\/s, only 40 IOPS were reached/);
+  assert.match(warnings({ steps }), /^At 100\/s, only 40 a second were reached/);
 });
 
 test('a run warns of a leader or scribe that was away during one of its loads', () => {

@@ -16,7 +16,7 @@ const shown = (given: BenchRun, label: string): string | undefined =>
   headlineOf(given).tiles.find((tile) => tile.label === label)?.value;
 
 test('the tiles show the load with the lowest p99 of those that are about as fast as the fastest', () => {
-  assert.equal(shown(run, 'Throughput'), '290 IOPS');
+  assert.equal(shown(run, 'Throughput'), '290 writes/s');
   assert.equal(shown(run, 'Latency, p99'), '2.00 ms');
 });
 
@@ -25,7 +25,7 @@ const steps = run.steps.map((step, at) =>
 );
 
 test('the tiles do not show a load with failed calls', () => {
-  assert.equal(shown({ ...run, steps }, 'Throughput'), '300 IOPS');
+  assert.equal(shown({ ...run, steps }, 'Throughput'), '300 writes/s');
 });
 
 test('the verdict reports failed calls and lost writes', () => {

@@ -4,26 +4,24 @@ import { describe, test } from 'node:test';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/statistics.ts';
-import { describeTuning } from '../../../src/cli/commands/measure/tune.ts';
+import { describePage } from '../../../src/cli/bench-table.ts';
+import { pageOf } from '../../../src/ops/web/report-page.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
-import { until } from '../../../src/tools/cluster/until.ts';
 import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';
+import { rangeOfMedian } from '../../../src/tools/load/median-range.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
 import type { Reading } from '../../../src/tools/load/utilization.ts';
-import { codeOf, reasonsOf } from '../../../src/tools/tune/describe.ts';
-import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
+import { type Goal, parseGoal } from '../../../src/tools/tune/goal.ts';
+import { chooseLoad, contendersOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
+import { tunePage } from '../../../src/tools/tune/page.ts';
 import {
-  chooseLoad,
-  contendersOf,
-  frontierOf,
-  isFarBeyond,
-  isSameLoad,
-  type Point,
-} from '../../../src/tools/tune/load-choice.ts';
-import { pageOfTuning } from '../../../src/tools/tune/page.ts';
-import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
-import { loadsTableOf, settingsTableOf } from '../../../src/tools/tune/tables.ts';
-import { hasFailed, loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../../../src/tools/tune/tune.ts';
+  loadsFor,
+  type Tunable,
+  type TuneOptions,
+  type TuneReport,
+  Tuning,
+  verdictOf,
+} from '../../../src/tools/tune/tune.ts';
 
 /** Returns a measured load whose median is half of `millis`, and whose other percentiles equal `millis`. */
 function point(queueDepth: number, batch: number, throughput: number, millis: number): Point {
@@ -52,26 +50,26 @@ describe('tune', () => {
       assert.equal(parseGoal(text), undefined, text);
   });
 
-  test('chooses the fewest commands in flight that reach 95 % of the best throughput', () => {
-    assert.equal(chooseLoad(SINGLE, null)?.point, SINGLE[2]);
-    const choice = chooseLoad([...SINGLE, ...BATCHED], null);
-    assert.deepEqual([choice?.point, choice?.best, choice?.isKept], [BATCHED[0], BATCHED[2], true]);
-    assert.equal(chooseLoad([], null), null);
+  test('chooses the simplest of the loads that cannot be told apart', () => {
+    assert.equal(chooseLoad(SINGLE, null), SINGLE[2]);
+    assert.equal(chooseLoad([...SINGLE, ...BATCHED], null), BATCHED[0]);
+    const single = point(4096, 1, 96_000, 50);
+    assert.equal(chooseLoad([...BATCHED, single], null), single);
+    assert.equal(chooseLoad([], null), undefined);
   });
 
-  test('chooses the highest throughput that meets a latency goal, or reports that no load meets it', () => {
+  test('chooses the fastest load that meets a goal with a margin, or else the load with the lowest latency', () => {
     const choose = (text: string) => chooseLoad([...SINGLE, ...BATCHED], parseGoal(text) as Goal);
-    assert.equal(choose('p99<3ms')?.point, SINGLE[2]);
-    assert.equal(choose('p50<3ms')?.point, SINGLE[2]);
-    assert.equal(choose('p50<4ms')?.point, BATCHED[0]);
-    assert.deepEqual([choose('p99<1ms')?.point, choose('p99<1ms')?.isKept], [SINGLE[0], false]);
-    assert.equal(keeps(parseGoal('p99<1ms') as Goal, SINGLE[0]!.latencyMicros), false);
+    assert.equal(choose('p99<3ms'), SINGLE[2]);
+    assert.equal(choose('p99<2.1ms'), SINGLE[1]);
+    assert.equal(choose('p50<5ms'), BATCHED[0]);
+    assert.equal(choose('p99<1ms'), SINGLE[0]);
   });
 
   test('measures again the loads that could still be the best', () => {
     assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], null), BATCHED);
-    // A load that just misses the latency may keep it the next time; one with half the throughput cannot win.
-    assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], parseGoal('p99<1.9ms') as Goal), [SINGLE[1], SINGLE[2]]);
+    // A load that just misses the margin may keep it the next time; one with half the throughput cannot win.
+    assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], parseGoal('p99<2.1ms') as Goal), [SINGLE[1], SINGLE[2]]);
     assert.deepEqual(contendersOf(SINGLE, parseGoal('p99<0.1ms') as Goal), [SINGLE[0]]);
     assert.deepEqual(contendersOf([], null), []);
   });
@@ -88,11 +86,6 @@ describe('tune', () => {
       [false, false, true],
     );
     assert.equal(isFarBeyond({ queueDepth: 4096, batch: 8 }, all), false);
-  });
-
-  test('shows only loads that no other beats in both throughput and latency', () => {
-    const beaten = point(4096, 1, 90_000, 50);
-    assert.deepEqual(frontierOf([beaten, ...BATCHED, ...SINGLE], 'p99'), [...SINGLE, ...BATCHED]);
   });
 
   test('tries only loads that fit into the memory of a worker', () => {
@@ -113,72 +106,71 @@ describe('tune', () => {
     const twenty = Array.from({ length: 20 }, (_, at) => at + 1);
     assert.deepEqual(rangeOfMedian(twenty), { median: 10, min: 6, max: 15 });
   });
-
-  test('reports that the defaults are slower only if the difference is significant', () => {
-    const times = (count: number, ratios: readonly number[]): number[] =>
-      Array.from({ length: count }, (_, at) => ratios[at % ratios.length]!);
-    assert.equal(verdictOf(times(12, [1.2, 1.1, 1.3])).kind, 'behind');
-    assert.equal(verdictOf(times(12, [1.02, 0.99, 1.04])).kind, 'level');
-    assert.equal(verdictOf(times(12, [0.8, 0.9])).kind, 'level');
-    assert.equal(verdictOf(times(12, [0.7, 1.5, 1.1])).kind, 'unsure');
-    assert.equal(verdictOf([1.2, 1.2, 1.2]).kind, 'unsure', 'three rounds are inconclusive');
-    assert.equal(verdictOf([]).kind, 'unsure');
-  });
 });
 
-// `tune` keeps what it has measured when its subject fails.
-
 const FULL = new ScriptoriumError('NO_SPACE', 'the snapshot does not fit on the disk');
-
 const refuse = (): never => {
   throw FULL;
 };
 
-/**
- * Tunes a subject that answers at once, and fails at its first change of settings. Every tuning gets that far, and has
- * a result by then, however slowly this process runs. `changed` replaces parts of the subject.
- */
-function tuneMadeUp(
-  failures: unknown[],
-  observed: Partial<Tunable['system']> = {},
-  changed: Partial<Tunable> = {},
-): Promise<TuneReport> {
+/** Tunes a subject that answers at once. `changed` replaces parts of the subject. */
+function tuneMadeUp(changed: Partial<Tunable> = {}, options: Partial<TuneOptions> = {}): Promise<TuneReport> {
   const subject: Tunable = {
     mode: 'made up',
-    workload: 'append',
-    isRunning: true,
-    system: { ...UNOBSERVED, transport: 'none', directIo: null, writeMode: null, directory: null, ...observed },
-    defaults: { maxBatchesInFlight: 32, maxBlockBytes: 1_048_576, blocksInFlight: 4 },
+    workload: 'typed',
+    system: { ...UNOBSERVED, transport: 'none', directIo: null, writeMode: null, directory: null },
     target: () => ({ caller: () => () => setImmediate(), acknowledged: () => {} }),
-    use: refuse,
     readBack: async () => null,
     close: async () => {},
     ...changed,
   };
+  const signal = new AbortController().signal;
   return new Tuning({
     subject,
     goal: null,
     blockSize: 256,
     seconds: 1,
-    signal: new AbortController().signal,
-    onProgress: () => {},
-    onFailure: (error) => failures.push(error),
+    signal,
+    onProgress() {},
+    onFailure() {},
+    ...options,
   }).run();
 }
 
-const failures: unknown[] = [];
-const measured = await tuneMadeUp(failures);
+const measured = await tuneMadeUp();
 
-test('a failure ends tuning with a report of the loads that were measured', () => {
-  const { points, isComplete, abRun } = measured;
-  // A window in which this process does not get to run has no result.
-  const tried = loadsFor(256);
-  assert.ok(points.length > 0 && points.every((point) => tried.some((load) => isSameLoad(load, point))));
-  assert.deepEqual([isComplete, abRun, failures], [false, null, [FULL]]);
+test('the reported figures come from fresh rounds at a fixed rate, which take over a third of the time', () => {
+  const { choice, points, rounds, confirmedSeconds } = measured;
+  assert.ok(choice.rate! > 0 && confirmedSeconds > 1 / 3 && rounds.length > 1);
+  assert.ok(points.every(({ latencyMicros }) => latencyMicros !== choice.point.latencyMicros));
+});
+
+test('a load that was fast only while it was being chosen is not confirmed', async () => {
+  // The settings are tried right after the choice.
+  let isSlow = false;
+  const reopen = async (): Promise<void> => {
+    isSlow = true;
+  };
+  const target: Tunable['target'] = () => ({
+    caller: () => () => (isSlow ? setTimeout(60) : setImmediate()),
+    acknowledged() {},
+  });
+  const report = await tuneMadeUp({ target, reopen }, { goal: parseGoal('p50<50ms') as Goal });
+  assert.equal(verdictOf({ ...report, noise: [] }), 'missed');
+});
+
+test('a failure ends tuning with a report of the loads that were measured', async () => {
+  const failures: unknown[] = [];
+  const { points, isComplete, choice } = await tuneMadeUp(
+    { reopen: refuse },
+    { onFailure: (error) => failures.push(error) },
+  );
+  assert.ok(points.length > 0);
+  assert.deepEqual([isComplete, choice.isKept, choice.rate, failures], [false, false, null, [FULL]]);
 });
 
 test('tuning rejects with a failure that comes before the first result', async () => {
-  await assert.rejects(tuneMadeUp([], {}, { target: refuse }), FULL);
+  await assert.rejects(tuneMadeUp({ target: refuse }), FULL);
 });
 
 test('the report names a scribe that was away only in the middle of tuning', async () => {
@@ -191,164 +183,51 @@ test('the report names a scribe that was away only in the middle of tuning', asy
     return asked === 2 ? [leader] : [leader, { id: LOCAL_LOG, host, roles: ['scribe'], usage }];
   }
   const hardware = async () => ({ ...(await localHardware(null)), leader: { id: 'w1', host: 'here' } });
-  const { absences } = await tuneMadeUp([], { readings, hardware });
-  assert.deepEqual(absences, [`Scribe ${LOCAL_LOG} did not answer all the time.`]);
-});
-
-test('the limit describes the recommended load, also if a better setting doubles its queue depth', async () => {
-  // With the defaults, a second call in flight only does harm, and deeper queues are refused. Every setting is faster.
-  const millisAt = (queueDepth: number): number => (queueDepth === 1 ? 2 : 10);
-  let isTuned = false;
-  const target: Tunable['target'] = () => {
-    let callers = 0;
-    const call = async (): Promise<void> => {
-      await (isTuned ? setImmediate() : setTimeout(millisAt(callers)));
-      if (callers > 2) refuse();
-    };
-    const caller = (): typeof call => {
-      callers += 1;
-      return call;
-    };
-    return { caller, acknowledged: () => {} };
+  const system = {
+    ...UNOBSERVED,
+    transport: 'none',
+    directIo: null,
+    writeMode: null,
+    directory: null,
+    readings,
+    hardware,
   };
-  const use: Tunable['use'] = async (setting) => {
-    isTuned = setting !== null;
-  };
-  // A stall of this process can hide the gain, and the queue depth then stays at 1.
-  const { limit } = await until(
-    'a tuning that doubles the queue depth',
-    async () => {
-      isTuned = false;
-      const report = await tuneMadeUp([], {}, { workload: 'typed', target, use });
-      return report.choice.point.queueDepth === 2 ? report : undefined;
-    },
-    300_000,
-  );
-  const millis = Number(/([\d.]+) ms of a call/.exec(limit!.what)?.[1]);
-  // A slow host can only make the calls longer.
-  assert.ok(millis > millisAt(2) / 2, limit!.what);
+  assert.deepEqual((await tuneMadeUp({ system })).absences, [`Scribe ${LOCAL_LOG} did not answer all the time.`]);
 });
 
 /** A report of a quiet and complete run, none of whose results depends on the speed of this process. */
-function reportFor(target: string, points = [...SINGLE, ...BATCHED]): TuneReport {
-  const goal = parseGoal(target) as Goal;
-  const choice = chooseLoad(points, goal)!;
-  return { ...measured, goal, points, choice, limit: null, isComplete: true, rounds: [], noise: [], absences: [] };
-}
+const QUIET: TuneReport = {
+  ...measured,
+  workload: 'journal',
+  goal: parseGoal('p99<10ms') as Goal,
+  points: [...SINGLE, ...BATCHED],
+  choice: { point: BATCHED[0]!, rate: 100_000, blocksInFlight: null, isKept: true },
+  limit: null,
+  noise: [],
+};
+const textsOf = (report: TuneReport): string[] =>
+  [describePage(tunePage(report), false), pageOf(tunePage(report))].map((text) => text.replaceAll(/\s+/g, ' '));
 
-test('a doubt comes before the verdict, which is then not green', () => {
-  const quiet = reportFor('p99<3ms');
-  const few = { ...SINGLE[0]!, latencyMicros: { ...SINGLE[0]!.latencyMicros, count: 80 } };
-  assert.match(describeTuning(quiet), /^Verdict +✓ Target met/);
-  for (const [doubt, report] of Object.entries<TuneReport>({
-    'Other programs': { ...quiet, noise: [{ host: 'vm1', seconds: 9, others: 0.5, stolen: 0 }] },
-    'from round to round': { ...quiet, rounds: [50, 100, 150] },
-    'only 80 samples': reportFor('p99<3ms', [few]),
-  }))
-    for (const text of [describeTuning(report), pageOfTuning(report)])
-      assert.match(text, new RegExp(`${doubt}.*! Figures in doubt`, 's'));
-});
-
-test('a command that throws makes the verdict red', async () => {
-  const errors = { commands: 3, timers: 0, example: 'the command sell: TypeError' };
-  assert.match(describeTuning(await tuneMadeUp([], {}, { errors })), /✗ Machine errors.*TypeError/s);
-});
-
-test('a load that the state machine mostly refuses puts the figures in doubt', async () => {
-  const report = await tuneMadeUp([], {}, { refusedShare: () => 0.9 });
-  assert.match(describeTuning(report), /Most calls were refused.*--calls.*! Figures in doubt/s);
-});
-
-test('no load is called the best if all miss the target', () => {
-  const report = reportFor('p99<1us');
-  assert.match(describeTuning(report), /✗ Target missed.*\nNearest load/);
-  assert.doesNotMatch(describeTuning(report, true), /best/i);
-});
-
-test('the page has one chart, which shows the p99 unless the target names another percentile', () => {
-  const chartsFor = (target: string) => pageOfTuning(reportFor(target)).match(/(?<=<figure[^>]*><h2>)[^<]*/g);
-  assert.deepEqual(chartsFor('max-throughput'), ['Latency (p99) against throughput']);
-  assert.deepEqual(chartsFor('p99.9<3ms'), ['Latency (p99.9) against throughput']);
-});
-
-test('the table of loads marks the choice, and the loads that miss the target', () => {
-  assert.deepEqual(loadsTableOf(reportFor('p99<3ms', [BATCHED[2]!, SINGLE[0]!, SINGLE[2]!])).rows, [
-    ['1', '1', '1,000', '1.00 ms', '1,000', ''],
-    ['1', '64', '39,000', '2.00 ms', '1,000', '← best'],
-    ['64', '32', '105,000', '24.0 ms', '1,000', 'misses the target'],
-  ]);
-});
-
-test('the report says so if only a better setting needs the reported queue depth', () => {
-  const report = reportFor('p99<5ms', SINGLE);
-  const verdict = { kind: 'behind', ratio: { median: 1.2, min: 1.1, max: 1.3 } } as const;
-  const abRun = { setting: { option: 'maxBlockBytes', value: 65_536 }, verdict } as const;
-  const doubled = { ...report, abRun, choice: { ...report.choice, point: SINGLE[3]! } };
-  assert.match(reasonsOf(doubled)[0]!, /^Queue depth 128: .*Without that setting, queue depth 64 is enough/);
-  assert.doesNotMatch(reasonsOf({ ...report, abRun })[0]!, /is enough/);
-});
-
-test('a tuning has failed if no load meets the target, or if the state machine threw', () => {
-  assert.equal(hasFailed(reportFor('p99<3ms')), false);
-  assert.equal(hasFailed(reportFor('p99<1us')), true);
-  assert.equal(hasFailed({ ...reportFor('p99<3ms'), thrown: '1 command threw an error' }), true);
-});
-
-test('the terminal, the page, the code and the settings file give the same advice for every verdict', () => {
-  const patterns = {
-    unmeasured: /were compared with others/,
-    unsure: /No clear gain/,
-    level: /Keep the|nothing to change/,
-    behind: /Set --max-block-bytes 65536.*than the value 1048576/,
-    kept: /loses it when it restarts/,
-    stored: /outlasts restarts/,
-    worse: /Went back.*measured again, it gave/,
-    unconfirmed: /before it was confirmed/,
-    withheld: /Did not apply/,
-    unknown: /may have kept/,
-  };
-  const kinds = Object.keys(patterns) as (keyof typeof patterns)[];
-  for (const kind of kinds) {
-    const isVerdict = kind === 'unsure' || kind === 'level' || kind === 'behind';
-    const verdict = { kind: isVerdict ? kind : 'behind', ratio: { median: 1.2, min: 1.1, max: 1.3 } } as const;
-    const report: TuneReport = {
-      ...reportFor('max-throughput'),
-      abRun: kind === 'unmeasured' ? null : { setting: { option: 'maxBlockBytes', value: 65_536 }, verdict },
-      applied: isVerdict || kind === 'unmeasured' ? null : { kind, ratio: kind === 'worse' ? 0.8 : 1.2 },
-    };
-    const isAdvised = kind === 'behind' || kind === 'kept';
-    const page = pageOfTuning(report);
-    for (const text of [describeTuning(report, true), page]) {
-      assert.deepEqual(
-        kinds.filter((one) => patterns[one].test(text.replaceAll(/\s+/g, ' '))),
-        [kind],
-      );
-      assert.equal(text.includes('[scribe]\nmax-block-bytes = 65536'), isAdvised, kind);
-      assert.equal(/startNode.* maxBlockBytes: 65536\n.*\n.*\[node\]/.test(text), isAdvised, kind);
-    }
-    assert.equal(codeOf({ ...report, workload: 'journal' }).includes('maxBlockBytes'), isAdvised, kind);
-    assert.equal(page.includes('tile warning wide'), kind.startsWith('un') || kind === 'withheld', kind);
-    assert.equal(hasFailed(report), kind === 'withheld', kind);
-  }
-});
-
-test('the table has one row for each flag, and calls a value the best only if paired rounds confirm it', () => {
-  const many = { option: 'maxBatchesInFlight', value: 64 } as const;
-  const report: TuneReport = {
-    ...reportFor('p99<3ms'),
-    settings: [
-      { setting: null, point: point(8, 1, 1000, 1) },
-      { setting: { option: 'maxBatchBytes', value: 16_384 }, point: point(8, 1, 1200, 1) },
-      { setting: { ...many, value: 1 }, point: point(8, 1, 500, 2) },
-      { setting: many, point: point(8, 1, 2000, 1) },
-      { setting: { option: 'blocksInFlight', value: 1 }, point: point(8, 1, 3000, 9) },
-    ],
-    abRun: { setting: many, verdict: { kind: 'behind', ratio: { median: 1.1, min: 1.02, max: 1.2 } } },
-  };
-  assert.deepEqual(settingsTableOf(report).rows, [
-    ['--max-batch-bytes', 'adaptive', 'adaptive', '16384 may gain, unconfirmed'],
-    ['--max-batches-in-flight', '32', '64', '64 gave +10 % (+2 % to +20 %)'],
-    ['--blocks-in-flight', '4', '4', 'no gain seen'],
-  ]);
-  assert.equal(settingsTableOf({ ...report, applied: { kind: 'worse', ratio: 0.8 } }).rows[1]![2], '32');
-});
+for (const [name, change, expected] of [
+  ['a quiet run', {}, /✓ Confirmed.*batch 64, queue depth 8.*100,000 writes\/s.*new CallWindow\(8\).*appendBatch/],
+  ['a busy host', { noise: [{ host: 'vm1', seconds: 9, others: 0.5, stolen: 0 }] }, /Other programs.*\? Cannot tell/],
+  ['a missed target', { choice: { ...QUIET.choice, isKept: false } }, /✗ Target missed.*Nearest load/],
+  ['a command that threw', { thrown: 'sell: TypeError' }, /✗ Machine errors.*TypeError/],
+  ['refused calls', { refusedShare: 0.9 }, /Most calls were refused.*--calls/],
+  [
+    'settings that gain nothing',
+    { settings: [{ blocksInFlight: 16, ratio: { median: 1, min: 0.9, max: 1.1 } }] },
+    /The defaults are as good/,
+  ],
+  [
+    'a better setting',
+    {
+      settings: [{ blocksInFlight: 16, ratio: { median: 1.5, min: 1.3, max: 1.6 } }],
+      choice: { ...QUIET.choice, blocksInFlight: 16 },
+    },
+    /gave 1\.50 ×.*DurableLog\.open\(\{ directory, blocksInFlight: 16 \}\)/,
+  ],
+] satisfies [string, Partial<TuneReport>, RegExp][])
+  test(`the terminal and the page both tell of ${name}`, () => {
+    for (const text of textsOf({ ...QUIET, ...change })) assert.match(text, expected);
+  });

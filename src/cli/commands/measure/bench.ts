@@ -1,9 +1,10 @@
 /**
- * `bench`: measures how fast a cluster is, and finds what limits it. It measures either a running cluster, or a
- * temporary cluster that it starts and removes.
+ * `bench`: measures how fast a log or a cluster is, and finds what limits it. It measures either a running cluster, or
+ * something temporary that it starts and removes.
  *
- * A run follows one of three plans:
- * - A search, the default, raises the rate of writes to find the highest rate that meets the `--p99` latency.
+ * Without options that choose a system or a load, it measures the disk alone, the journal and the replicated log. Any
+ * other run measures one system, and follows one of three plans:
+ * - A search raises the rate of writes to find the highest rate that meets the `--p99` latency.
  * - Fixed loads are measured exactly as the user specifies them, with options such as `--queue-depth` or `--rate`.
  * - `--sustain` keeps one heavy load running for many minutes.
  *
@@ -12,16 +13,17 @@
 
 import { access, constants, stat, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { allEnded } from '../../../base/concurrency.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
-import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { reservePortBlock } from '../../../net/free-ports.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
-import { freeBytes } from '../../../storage/device.ts';
 import { making } from '../../../storage/file-errors.ts';
 import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
+import { measureLayers } from '../../../tools/bench/layers.ts';
 import { boundedCalls, curves, LARGE, takesLarge } from '../../../tools/bench/plans/curves.ts';
 import { sustain } from '../../../tools/bench/plans/sustain.ts';
 import type { WorkloadName } from '../../../tools/bench/report.ts';
@@ -32,14 +34,22 @@ import { journalReadSubject, journalSubject } from '../../../tools/bench/subject
 import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
 import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
 import type { Reads } from '../../../tools/bench/subjects/reads.ts';
+import { replicatedLogSubject } from '../../../tools/bench/subjects/replicated-log.ts';
 import { Unavailable } from '../../../tools/bench/subjects/store.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
 import { failureOf } from '../../../tools/bench/summary.ts';
-import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import {
+  COUNTER,
+  ENGINE_SETTINGS,
+  type EngineSettings,
+  joinCluster,
+  startOwnCluster,
+} from '../../../tools/bench/target-cluster.ts';
 import { defaultScratchParent } from '../../../tools/cluster/scratch.ts';
-import { localHardware } from '../../../tools/load/hardware.ts';
+import { doubtsAboutPlace, localHardware } from '../../../tools/load/hardware.ts';
+import { checkSpace } from '../../../tools/load/space.ts';
 import type { Subject } from '../../../tools/load/subject.ts';
-import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
+import { appendWorkload, KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { measureCommands } from '../../../tools/machine/costs.ts';
 import { machineSubject, watchTimers } from '../../../tools/machine/target.ts';
@@ -56,12 +66,14 @@ import {
   integer,
   integers,
   list,
+  type Options,
   outputPath,
   type Settings,
   text,
   toggle,
 } from '../../options/options.ts';
-import { allowBuffered, transport } from '../../options/server-options.ts';
+import { allowBuffered, serverFlags, serverSettingsIn, transport } from '../../options/server-options.ts';
+import { dashed } from '../../options/settings.ts';
 import { isClusterGiven } from '../../options/shared.ts';
 import { print } from '../../output.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
@@ -99,12 +111,12 @@ const options = {
   }),
   workload: choice({
     description:
-      'append: commands that the state machine only counts; synthetic: entries that no state machine sees; set: ' +
-      'commands to the key-value store; kv: SET through the Redis protocol; journal: the storage alone, without a ' +
-      'cluster; get and scan: reads of 256 MiB in that storage, at random or in order; auto: `set` with --against, ' +
-      '`synthetic` for a running cluster, otherwise `append`.',
+      'journal: a DurableLog; get and scan: reads of 256 MiB in it, at random or in order; log: a ReplicatedLog on ' +
+      'three nodes; append: commands that a state machine only counts; synthetic: entries that no state machine sees; ' +
+      'set: commands to the key-value store; kv: SET through the Redis protocol; auto: the disk alone, journal and log, ' +
+      'or if a load is given `append`, or with --against `set`, or for a running cluster `synthetic`.',
     defaultValue: 'auto',
-    choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal', 'get', 'scan'],
+    choices: ['auto', 'journal', 'get', 'scan', 'log', 'append', 'synthetic', 'set', 'kv'],
   }),
   writePercent: integer({
     description: 'For --workload get or scan: how many of 100 calls append instead of reading.',
@@ -126,10 +138,10 @@ const options = {
   }),
   mode: choice({
     description:
-      'The temporary cluster. embedded: scribes, and a worker in this process; client: the worker has a process of ' +
-      'its own; nodes: applications that call startNode, with TLS.',
-    defaultValue: 'embedded',
-    choices: ['embedded', 'client', 'nodes'],
+      'nodes: applications that call startNode, with TLS; embedded: scribes, and a worker in this process; client: the ' +
+      'worker has a process of its own; auto: nodes for --workload log, and otherwise embedded.',
+    defaultValue: 'auto',
+    choices: ['auto', 'nodes', 'embedded', 'client'],
   }),
   queueDepth: integers({
     ...QUEUE_DEPTH,
@@ -144,12 +156,14 @@ const options = {
   }),
   blockSize: integers({
     ...BLOCK_SIZE,
+    maximum: MAX_ENTRY_BYTES,
     description: `${BLOCK_SIZE.description} By default 256, or 65536 with --sustain.`,
   }),
   ...loadOptions,
   rate: integer({ ...RATE, description: `${RATE.description} Replaces the search.` }),
   seconds: integer({
-    description: 'Approximate duration of the whole search (by default 120), or of each fixed load (by default 10).',
+    description:
+      'Approximate duration: of a run without a given load (60), of a search (120), or of each fixed load (10).',
     minimum: 1,
     maximum: 86_400,
     unit: 'seconds',
@@ -176,6 +190,7 @@ const options = {
     maximum: MAX_SCRIBES,
   }),
   basePort,
+  ...serverFlags(...ENGINE_SETTINGS),
   transport,
   allowBuffered,
   details: toggle({ description: 'Also print the limit of each result, the slowest calls, the disks and the hosts.' }),
@@ -186,22 +201,34 @@ const options = {
 
 type BenchSettings = Settings<typeof options>;
 
-/**
- * Free disk space that a benchmark needs, in GiB. The logs and snapshots of three scribes take two thirds of this
- * space. The last third is a margin for other programs.
- */
-const NEEDED_GIB = 3;
+const GROUPS = {
+  'What to measure:': ['dir', 'workload', ...Object.keys(machineOptions), 'shards', 'against', 'reader'],
+  'The load:': ['p99', 'sustain', 'rate', 'queueDepth', 'batch', 'blockSize', 'compressibility', 'writePercent'],
+  'Duration and checks:': ['seconds', 'warmupSeconds', 'verify'],
+  'Settings of the engine:': [...ENGINE_SETTINGS, 'allowBuffered', 'transport'],
+  'A running cluster:': [...Object.keys(clusterContacts), 'loadOn', 'allowLogGrowth', 'redis'],
+  'A temporary cluster:': ['mode', 'scribeCount', 'basePort'],
+  'Reports:': ['details', 'html', 'out', 'hlog'],
+};
 
-/** Rejects with NO_SPACE if the disk of `directory` has too little free space for a benchmark. */
-export async function checkSpace(directory: string): Promise<void> {
-  // `free` is null if the directory cannot be examined. Go on then: creating the files will give a more precise error.
-  const free = await freeBytes(directory);
-  if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
-  throw new ScriptoriumError(
-    'NO_SPACE',
-    `${directory} has less than ${NEEDED_GIB} GiB free, so nothing was measured; choose another --dir`,
-  );
-}
+/** True if no option chooses a system or a load. The run then measures each layer. */
+const isOverview = (settings: BenchSettings): boolean =>
+  !isJoined(settings) &&
+  [...GROUPS['What to measure:'], ...GROUPS['The load:']].every(
+    (name) => name === 'dir' || name === 'compressibility' || isDefault(settings, name),
+  ) &&
+  (['mode', 'scribeCount', 'verify'] as const).every((name) => isDefault(settings, name));
+
+const isDefault = (settings: BenchSettings, name: string): boolean =>
+  isDeepStrictEqual(Reflect.get(settings, name), (options as Options)[name]!.defaultValue);
+
+/** Returns the settings of the engine that the user has changed. */
+const engineOf = (settings: BenchSettings): EngineSettings =>
+  serverSettingsIn(
+    Object.fromEntries(
+      ENGINE_SETTINGS.flatMap((name) => (isDefault(settings, name) ? [] : [[name, Reflect.get(settings, name)]])),
+    ),
+  ) as EngineSettings;
 
 /**
  * True if the run measures fixed loads: the user has chosen them, or an option needs them (`--against`,
@@ -295,6 +322,8 @@ function isVerified(settings: BenchSettings): boolean {
   return workload === 'kv' || (!isJoined(settings) && stepsOf(settings).length * (seconds + warmupSeconds) <= 60);
 }
 
+const modeOf = ({ mode }: BenchSettings) => (mode === 'auto' ? 'embedded' : mode);
+
 /** Starts the system under test, or connects to it. The caller must close the result. */
 async function openSubject(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
   const { note } = context;
@@ -303,7 +332,9 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const joined = isJoined(settings);
   const verify = isVerified(settings);
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
-  const journal = { parentDirectory, allowBuffered: settings.allowBuffered, verify };
+  const engine = engineOf(settings);
+  const { maxBatchBytes, maxBatchesInFlight, ...writing } = engine;
+  const journal = { parentDirectory, allowBuffered: settings.allowBuffered, writing, verify };
   const reads = readsOf(settings);
   if (reads !== undefined) {
     if (settings.against.length > 0)
@@ -314,6 +345,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
     return journalReadSubject(journal, reads);
   }
   if (workload === 'journal') return journalSubject(journal);
+  if (workload === 'log') return replicatedLogSubject({ ...settings, parentDirectory, scribes, engine });
   if (redis !== undefined) {
     // Measure a disk only if --dir is given, because we cannot tell which disk a running server uses.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
@@ -342,7 +374,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
     note(`the calls go to ${shards} shards; what the report says of the leader's threads is about the first`);
   if (workload === 'kv' && settings.mode === 'nodes')
     throw badOption('--mode nodes has no Redis port; use --workload set');
-  const mode = settings.mode === 'embedded' && (workload === 'kv' || shards > 1) ? 'client' : settings.mode;
+  const mode = modeOf(settings) === 'embedded' && (workload === 'kv' || shards > 1) ? 'client' : modeOf(settings);
   const cluster = await startOwnCluster({
     mode,
     machine: workload === 'append' ? COUNTER : undefined,
@@ -352,6 +384,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
     basePort: settings.basePort,
     allowBuffered: settings.allowBuffered,
     transport: wanted,
+    engine,
   });
   if (workload !== 'kv')
     return appendSubject({
@@ -371,7 +404,12 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
 
 /** Starts a second temporary cluster, which differs from the first only in its transport. */
 async function openWithUws(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
-  if (isJoined(settings) || settings.mode === 'nodes' || settings.workload === 'journal' || isRead(settings.workload))
+  if (
+    isJoined(settings) ||
+    settings.mode === 'nodes' ||
+    ['journal', 'log'].includes(settings.workload) ||
+    isRead(settings.workload)
+  )
     throw new Unavailable('uWebSockets.js serves only a temporary cluster of separate scribes and workers');
   const second = { ...settings, transport: 'uws', basePort: await reservePortBlock() } as const;
   return { ...(await openSubject(second, parentDirectory, context)), mode: 'uws' };
@@ -443,6 +481,15 @@ async function check(settings: BenchSettings): Promise<void> {
     throw badOption(`--workload ${workload} takes one --block-size, and not --sustain, --reader or --verify always`);
   if (!isRead(workload) && settings.writePercent > 0)
     throw badOption('--write-percent requires --workload get or scan');
+  if (workload === 'log' && (reader || verify === 'always' || !['auto', 'nodes'].includes(settings.mode)))
+    throw badOption('--workload log runs on nodes, and cannot be combined with --reader or --verify always');
+  const [changed] = Object.keys(engineOf(settings)).filter(
+    (name) => isJoined(settings) || isRead(workload) || (workload === 'journal' && name.startsWith('maxBatch')),
+  );
+  if (changed !== undefined)
+    throw badOption(
+      `--${dashed(changed)} has no effect on ${isJoined(settings) ? 'a running server' : `--workload ${workload}`}`,
+    );
   checkPlan(settings);
   // Calls that only read have no size limit.
   if (!isRead(workload) || settings.writePercent > 0) checkCalls(settings);
@@ -456,7 +503,11 @@ function checkCalls(settings: BenchSettings): void {
     if (verify === 'always' && workload === 'kv' && batch * queueDepth > KEYS)
       throw badOption(`--verify always with --workload kv requires --queue-depth times --batch to be at most ${KEYS}`);
     try {
-      checkCommands(new Array<Uint8Array>(batch).fill(keyValueWorkload(blockSize)(0)));
+      checkCommands(
+        new Array<Uint8Array>(batch).fill(
+          (['set', 'kv'].includes(workload) ? keyValueWorkload : appendWorkload)(blockSize)(0),
+        ),
+      );
     } catch (error) {
       throw isScriptoriumError(error) ? badOption(`--batch with --block-size: ${error.message}`) : error;
     }
@@ -489,12 +540,14 @@ async function measureMachine(
     ? await joinCluster(running.contacts, running.tls, machine, allowedGrowth(settings), context.names)
     : await startOwnCluster({
         ...settings,
+        mode: modeOf(settings),
+        engine: engineOf(settings),
         machine: machine.module,
         settingsOfMachine: machine.settings,
         parentDirectory,
         scribes: settings.scribeCount,
       });
-  const subject = machineSubject(machine, cluster, running ? 'running cluster' : settings.mode, context.note);
+  const subject = machineSubject(machine, cluster, running ? 'running cluster' : modeOf(settings), context.note);
   try {
     context.note('bench: what each command costs');
     const commands = await measureCommands(machine);
@@ -518,7 +571,18 @@ async function measureMachine(
  */
 export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
   const parentDirectory = settings.dir ?? defaultScratchParent();
-  if ((!isFixed(settings) || isRead(settings.workload)) && !isJoined(settings)) await checkSpace(parentDirectory);
+  if (!isJoined(settings)) {
+    await checkSpace(parentDirectory);
+    for (const doubt of doubtsAboutPlace(parentDirectory)) context.note(`bench: ${doubt}`);
+  }
+  if (isOverview(settings))
+    return await measureLayers({
+      ...context,
+      directory: parentDirectory,
+      seconds: settings.seconds ?? 60,
+      compressibility: settings.compressibility,
+      open: (workload) => openSubject({ ...settings, workload }, parentDirectory, context),
+    });
   const machine = await machineOf(settings);
   if (machine !== null) return await measureMachine(machine, settings, parentDirectory, context);
   const subject = await openSubject(settings, parentDirectory, context);
@@ -548,13 +612,15 @@ async function writeReports(run: BenchRun, { html, out, hlog }: BenchSettings): 
 export const bench = defineCommand({
   name: 'bench',
   examples: [
-    '--p99 10ms --html bench.html',
+    '--dir /mnt/nvme --html bench.html',
+    '--workload log --p99 10ms',
     '--cluster fleet/cluster.json --out vms.json',
     '--machine ledger.ts',
     '--sustain 30',
     '--queue-depth 1,64,512',
   ],
   options,
+  groups: GROUPS,
   async run(settings) {
     await check(settings);
     const signal = stopSignalOfMeasurement([settings.html, settings.out, settings.hlog]);

@@ -1,35 +1,26 @@
 /**
- * `tune`: searches for the queue depth, the commands per call and the server settings that give the best
- * throughput or latency. It measures a temporary cluster, a running cluster, or an embedded log.
- *
- * A server setting can be applied in three ways:
- * - `use`: temporarily, while the search measures it.
- * - `keep`: until the servers restart. `--apply` does this with the best setting.
- * - `store`: permanently, in the settings.toml of a fleet. `--apply` does this too if the cluster is a fleet.
- *
- * The search itself is in src/tools/tune.
+ * `tune`: finds the batch size and the queue depth that give the highest rate within a latency, and confirms that answer.
+ * It measures a `DurableLog`, a temporary cluster or a running cluster. The search itself is in src/tools/tune.
  */
 
 import { writeFile } from 'node:fs/promises';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+import { pageOf } from '../../../ops/web/report-page.ts';
 import { making } from '../../../storage/file-errors.ts';
-import { DEFAULT_BLOCK_LIMITS } from '../../../storage/journal-types.ts';
-import { appendSubject } from '../../../tools/bench/subjects/append.ts';
 import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
+import { replicatedLogSubject } from '../../../tools/bench/subjects/replicated-log.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
-import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import { joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { defaultScratchParent } from '../../../tools/cluster/scratch.ts';
-import { Fleet } from '../../../tools/fleet/fleet.ts';
-import { withOutcome } from '../../../tools/fleet/host.ts';
+import { doubtsAboutPlace } from '../../../tools/load/hardware.ts';
+import { checkSpace } from '../../../tools/load/space.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { machineSubject } from '../../../tools/machine/target.ts';
-import { caveatsOf, codeOf, headlineOf, reasonsOf, settingsFileOf } from '../../../tools/tune/describe.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
-import { pageOfTuning } from '../../../tools/tune/page.ts';
-import { asOptions, type Setting, serversOf } from '../../../tools/tune/settings.ts';
-import { loadsTableOf, settingsTableOf } from '../../../tools/tune/tables.ts';
-import { hasFailed, type Tunable, type TuneReport, Tuning } from '../../../tools/tune/tune.ts';
-import { describeHeadline, describeScreen, describeSentences, describeTable, paragraphs } from '../../bench-table.ts';
+import { tunePage } from '../../../tools/tune/page.ts';
+import { type Tunable, type TuneReport, Tuning, verdictOf } from '../../../tools/tune/tune.ts';
+import { describePage } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { stopSignalOfMeasurement } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
@@ -43,14 +34,13 @@ import {
   type Settings,
   toggle,
 } from '../../options/options.ts';
-import { allowBuffered, transport } from '../../options/server-options.ts';
+import { allowBuffered } from '../../options/server-options.ts';
 import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
-import { note, print } from '../../output.ts';
-import { basePort, checkSpace, checkWritable } from './bench.ts';
+import { print } from '../../output.ts';
+import { basePort, checkWritable } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { BLOCK_SIZE, loadOptions } from './load-options.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
-import { checkStorable, failWith, removeStored, store } from './tune-fleet.ts';
 
 const target: Option<Goal> = {
   kind: 'single',
@@ -68,144 +58,65 @@ const target: Option<Goal> = {
 };
 
 const options = {
-  ...clusterOptions,
-  apply: toggle({
-    description:
-      'Apply the best setting to the running cluster, measure again, and keep the setting unless it is worse.',
-  }),
-  undo: toggle({
-    description: 'Undo everything that --apply has set, without measuring. In a fleet, servers restart one by one.',
-  }),
-  ...machineOptions,
-  loadOn,
-  allowLogGrowth,
   dir: loadOptions.dir,
+  journal: toggle({ description: 'Tune a DurableLog, instead of a ReplicatedLog on three nodes.' }),
+  target,
+  blockSize: integer({ ...BLOCK_SIZE, defaultValue: 256, maximum: MAX_ENTRY_BYTES }),
+  compressibility: loadOptions.compressibility,
   seconds: integer({
-    description: 'Approximate duration.',
-    defaultValue: 300,
+    description: 'Approximate duration. If the first answer is not confirmed, the run takes longer.',
+    defaultValue: 120,
     minimum: 3,
     maximum: 86_400,
     unit: 'seconds',
   }),
-  journal: toggle({ description: 'Tune a program that embeds DurableLog, instead of a cluster.' }),
-  target,
-  blockSize: integer({ ...BLOCK_SIZE, defaultValue: 256, maximum: 64 * 1024 }),
-  compressibility: loadOptions.compressibility,
+  ...machineOptions,
+  ...clusterOptions,
+  loadOn,
+  allowLogGrowth,
   basePort,
-  transport,
   allowBuffered,
-  details: toggle({ description: 'Also print the other good loads, and code and settings to paste.' }),
+  details: toggle({ description: 'Also print the other loads, the disks and the hosts.' }),
   out: outputPath({ description: 'Write the report to this file, as JSON.' }),
   html: filePath({ description: 'Write the report to this file, as an HTML page with charts.' }),
 };
 
-const MORE = '--html draws the chart; --details adds other loads and code to paste.';
-
-/** Formats the report for a terminal. Without `details`, it fits one screen. */
-export function describeTuning(report: TuneReport, details = false): string {
-  const table = settingsTableOf(report);
-  const settings = table.rows.length === 0 ? '' : describeTable(table);
-  if (!details) return describeScreen(headlineOf(report), [settings, MORE], '--details');
-  return paragraphs([
-    describeHeadline(headlineOf(report)),
-    settings,
-    describeTable(loadsTableOf(report)),
-    describeSentences([...reasonsOf(report), ...caveatsOf(report)]),
-    codeOf(report),
-    settingsFileOf(report) ?? '',
-  ]);
-}
+const EXIT_CODES = {
+  confirmed: EXIT.done,
+  missed: EXIT.foundWrong,
+  'machine errors': EXIT.foundWrong,
+  'cannot tell': EXIT.inconclusive,
+};
 
 type TuneSettings = Settings<typeof options>;
 
-async function diskFor({ dir }: TuneSettings): Promise<string> {
-  const directory = dir ?? defaultScratchParent();
-  await checkSpace(directory);
-  return directory;
-}
-
-/**
- * Starts the system that is to be tuned, or connects to it. The returned object's `use` function applies a setting
- * temporarily, for one measurement.
- */
+/** Starts the system that is to be tuned, or connects to it. */
 async function openSubject(settings: TuneSettings, machine: UserMachine | null, context: RunContext): Promise<Tunable> {
-  if (settings.journal) {
-    const log = await journalSubject({ ...settings, parentDirectory: await diskFor(settings), verify: false });
-    return {
-      ...log,
-      workload: 'journal',
-      isRunning: false,
-      defaults: DEFAULT_BLOCK_LIMITS,
-      use: (setting) => log.reopen(asOptions(setting)),
-    };
-  }
-  const workload = machine && (machine.isTyped ? 'typed' : 'bytes');
+  const workload = machine?.isTyped ? 'typed' : 'bytes';
   if (isClusterGiven(settings)) {
-    const { contacts, tls: certificates } = await reachCluster({ ...settings, workers: [] });
-    const { use, defaults } = await serversOf(contacts, settings.apply);
-    await use(null); // applies no setting, but fails before any load if the user is not allowed to change settings
-    const cluster = await joinCluster(
-      contacts,
-      certificates,
-      machine ?? 'synthetic',
-      settings.allowLogGrowth,
-      context.names,
-    );
-    return {
-      ...(machine === null
-        ? syntheticSubject(cluster)
-        : machineSubject(machine, cluster, 'running cluster', context.note)),
-      workload: workload ?? 'synthetic',
-      isRunning: true,
-      defaults,
-      use,
-      // Close even if removing the temporary setting fails. A server that did not answer drops the setting by itself
-      // after a while.
-      close: () => use(null).then(cluster.close, cluster.close),
-    };
+    const { contacts, tls } = await reachCluster({ ...settings, workers: [] });
+    const cluster = await joinCluster(contacts, tls, machine ?? 'synthetic', settings.allowLogGrowth, context.names);
+    if (machine === null) return { ...syntheticSubject(cluster), workload: 'synthetic' };
+    return { ...machineSubject(machine, cluster, 'running cluster', context.note), workload };
   }
   if (machine?.canSnapshot === false && !settings.allowLogGrowth)
     throw badOption(
       '--machine takes no snapshots, so its log may fill the disk: pass --allow-log-growth to accept that',
     );
-  const mode = 'embedded';
-  const parentDirectory = await diskFor(settings);
-  const module = machine?.module ?? COUNTER;
+  const parentDirectory = settings.dir ?? defaultScratchParent();
+  await checkSpace(parentDirectory);
+  for (const doubt of doubtsAboutPlace(parentDirectory)) context.note(`tune: ${doubt}`);
+  if (settings.journal)
+    return { ...(await journalSubject({ ...settings, parentDirectory, verify: false })), workload: 'journal' };
+  const own = { ...settings, parentDirectory, scribes: 3, transport: 'auto' } as const;
+  if (machine === null) return { ...(await replicatedLogSubject(own)), workload: 'log' };
   const cluster = await startOwnCluster({
-    ...settings,
-    mode,
-    machine: module,
-    settingsOfMachine: machine?.settings,
-    parentDirectory,
-    scribes: 3,
+    ...own,
+    mode: 'nodes',
+    machine: machine.module,
+    settingsOfMachine: machine.settings,
   });
-  try {
-    const { clusterId, scribes } = cluster.local!;
-    const { use, defaults } = await serversOf(
-      { clusterId, scribes: scribes.map(({ address }) => address), workers: [] },
-      false,
-    );
-    const subject =
-      machine === null
-        ? appendSubject({ cluster, mode, prefix: null, verify: false })
-        : machineSubject(machine, cluster, mode, context.note);
-    return { ...subject, workload: workload ?? 'append', isRunning: false, defaults, use };
-  } catch (error) {
-    await cluster.close();
-    throw error;
-  }
-}
-
-/**
- * Tells the scribes or the workers, whichever `setting` is for, to keep it until they restart. Null drops every kept
- * setting on all servers. The servers are looked up again, because some may have joined during the measurement.
- */
-async function keepOnServers(settings: TuneSettings, setting: Setting | null): Promise<void> {
-  const { contacts } = await reachCluster({ ...settings, workers: [] });
-  const servers = await serversOf(contacts, true);
-  await servers
-    .keep(setting)
-    .catch(failWith('Other servers may have changed their settings: check `status`, or run `tune --undo`'));
+  return { ...machineSubject(machine, cluster, 'nodes', context.note), workload };
 }
 
 interface Tuned {
@@ -223,18 +134,12 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
   const subject = await openSubject(settings, machine, context);
   const failures: unknown[] = [];
   try {
-    note(
-      !isClusterGiven(settings)
-        ? `tune: keeps the disk and the processors busy for about ${seconds} s; press Ctrl-C for the results so far`
-        : `tune: keeps the cluster busy for about ${seconds} s; its settings are restored ` +
-            (settings.apply ? 'afterwards, unless a better setting is confirmed' : 'afterwards, even on a failure'),
-    );
+    const what = isClusterGiven(settings) ? 'the cluster' : 'the disk and the processors';
+    note(`tune: keeps ${what} busy for about ${seconds} s; press Ctrl-C for the results so far`);
     const onDoubt = (text: string): void => note(`tune: ${text}`);
     const onFailure = (error: unknown): number => failures.push(error);
-    const keep = settings.apply ? (setting: Setting) => keepOnServers(settings, setting) : undefined;
     const report = await new Tuning({
       subject,
-      keep,
       goal,
       blockSize,
       compressibility: settings.compressibility,
@@ -255,54 +160,24 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
 
 export const tune = defineCommand({
   name: 'tune',
-  examples: ["--target 'p99<2ms' --seconds 120 --html tune.html", '--cluster fleet/cluster.json --apply'],
+  examples: ["--dir /mnt/nvme --target 'p99<10ms'", "--journal --target 'p99<2ms' --html tune.html"],
   options,
   async run(settings) {
-    const { out, html, cluster, journal, dir, apply, undo } = settings;
+    const { out, html, journal, dir } = settings;
     if (isClusterGiven(settings) && (journal || dir !== undefined))
       throw badOption(
         '--journal and --dir cannot be combined with --peers or --cluster: a running cluster uses its own disks',
       );
     if (journal && settings.machine !== undefined)
       throw badOption('--journal has no state machine: leave out --machine');
-    if (apply && undo) throw badOption('--apply cannot be combined with --undo');
-    if ((apply || undo) && !isClusterGiven(settings)) throw badOption('--apply and --undo need --peers or --cluster');
-    const fleet = (apply || undo) && cluster !== undefined ? await Fleet.beside(cluster) : null;
-    if (undo) {
-      if (fleet !== null) await removeStored(fleet);
-      await keepOnServers(settings, null);
-      print('the servers no longer have any setting from `tune --apply`');
-      return EXIT.done;
-    }
     await checkWritable([out, html]);
-    if (fleet !== null) await checkStorable(fleet).catch(failWith('Nothing was measured or changed'));
     const signal = stopSignalOfMeasurement([out, html]);
-    let { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning).catch((error) => {
-      const isLost = fleet !== null && ['UNREACHABLE', 'ABORTED'].includes(error?.code);
-      throw isLost
-        ? withOutcome(error, 'A setting may already have been applied: check `status`. settings.toml is unchanged')
-        : error;
-    });
-    try {
-      if (fleet !== null && report.applied?.kind === 'kept') {
-        await store(fleet, report.abRun!.setting);
-        report = { ...report, applied: { ...report.applied, kind: 'stored' } };
-        // Send the setting to the servers again. A server that restarted before `store` had updated its settings.toml
-        // is now running without the setting.
-        await keepOnServers(settings, report.abRun!.setting).catch(() =>
-          note(
-            'not every server has confirmed the stored setting: a server that does not use it yet will load it at ' +
-              'its next start',
-          ),
-        );
-      }
-    } finally {
-      print(describeTuning(report, settings.details));
-      if (out !== undefined) await making(out, writeFile(out, `${JSON.stringify(report, null, 2)}\n`));
-      if (html !== undefined) await making(html, writeFile(html, pageOfTuning(report)));
-    }
+    const { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning);
+    const page = tunePage(report);
+    print(describePage(page, settings.details));
+    if (out !== undefined) await making(out, writeFile(out, `${JSON.stringify(report, null, 2)}\n`));
+    if (html !== undefined) await making(html, writeFile(html, pageOf(page)));
     if (failure !== null) throw new ScriptoriumError(failure.code, failure.message);
-    if (signal.aborted) return EXIT.failed;
-    return hasFailed(report) ? EXIT.foundWrong : EXIT.done;
+    return signal.aborted ? EXIT.failed : EXIT_CODES[verdictOf(report)];
   },
 });

@@ -28,7 +28,6 @@ import { SHARD_COLUMNS, shardRow } from '../../../ops/operator/monitor/shards-te
 import { describeSpares, zoneColumn } from '../../../ops/operator/monitor/zones-text.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
-import { dashed } from '../../options/settings.ts';
 import { inShard, watchedShard } from '../../options/shards.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
@@ -138,27 +137,6 @@ function describeCertificates(status: ClusterStatus): string[] {
     .map(([days, holders]) => `certificates of ${[...new Set(holders)].join(', ')}: ${daysLeft(days)}`);
 }
 
-const settingsInWords = (settings: object): string =>
-  Object.entries(settings)
-    .map(([name, value]) => `--${dashed(name)} ${value}`)
-    .join(', ');
-
-/**
- * Describes the settings that `tune` has changed on servers. A server reports them in two fields: the settings in
- * `kept` last until the server restarts, and those in `override` last only during a measurement.
- */
-const describeOverrides = (status: ClusterStatus): string[] =>
-  [...status.scribes.filter(answered), ...status.workers].flatMap((server) => {
-    const kept = settingsInWords(server.kept ?? {});
-    const lines = kept === '' ? [] : [`was tuned: ${kept}; a restart reverts to its flags and settings file`];
-    if (server.override != null) {
-      const { settings, leftMillis } = server.override;
-      const end = `for another ${Math.ceil(leftMillis / 1000)} s unless renewed`;
-      lines.push(`is being tuned: ${settingsInWords(settings)}, ${end}`);
-    }
-    return lines.map((line) => printable(`${titleOf(server)} ${line}`));
-  });
-
 const daysLeft = (days: number): string => (days < 0 ? 'expired' : `${days} day${days === 1 ? '' : 's'} left`);
 
 /** Says in a few words whether another server may be stopped. */
@@ -243,7 +221,6 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[], shard: str
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeVersions({ cluster: status })) print(printable(line));
   for (const line of describeLinks(status)) print(line);
-  for (const line of describeOverrides(status)) print(line);
   for (const line of describeCertificates(status)) print(line);
   for (const line of describeMachineSettings(status.workers)) print(printable(line));
   for (const { workerId, deploy } of status.workers)

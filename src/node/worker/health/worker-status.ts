@@ -76,7 +76,6 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     links: current?.links.status() ?? null,
     batchesInFlight: driver?.batchesInFlight ?? 0,
     maxBatchesInFlight: proposals.maxBatchesInFlight,
-    ...options.settings.status,
     scribes: core?.role === 'leader' ? metrics.followingScribes(core) : [],
     stages: metrics.stages.histograms(),
     history: metrics.history.status(),

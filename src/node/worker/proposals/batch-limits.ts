@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ProposalLimits } from './proposals.ts';
 
-/** How a leader puts commands into batches. `scriptorium tune` measures which limits suit a cluster. */
+/** How a leader puts commands into batches. The defaults adapt to the load. `scriptorium bench` measures other limits. */
 export interface BatchLimits {
   /**
    * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. Commands that

@@ -79,7 +79,7 @@ export const DERIVED_ALARMS = {
   'slow-disk': {
     severity: 'warning',
     costs: 'writes wait for this disk, at the latest when another scribe is down',
-    remedy: 'keep other load off this disk, or use a faster one; `probe-disk` measures its speed',
+    remedy: 'keep other load off this disk, or use a faster one; `bench disk` measures its speed',
   },
   'unsynced-disk': {
     severity: 'warning',

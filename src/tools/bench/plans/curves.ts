@@ -37,7 +37,8 @@ export const LARGE = { batch: 1, blockSize: 64 * 1024, queueDepth: 64, rate: nul
  * Whether a workload is also measured with large records. A workload that keeps its values in memory is not, because
  * its state would grow too large.
  */
-export const takesLarge = (workload: WorkloadName): boolean => ['append', 'synthetic', 'journal'].includes(workload);
+export const takesLarge = (workload: WorkloadName): boolean =>
+  ['append', 'synthetic', 'journal', 'log'].includes(workload);
 
 /** The block size for which the makers of drives state their IOPS. */
 const PAGE = { batch: 1, blockSize: 4096 };

@@ -1,10 +1,10 @@
 /** A benchmark subject that appends to a `DurableLog`, or reads one, in this process, without a network or a state machine. */
 
 import { join } from 'node:path';
-import { DurableLog } from '../../../journal.ts';
+import { DurableLog, type WriteOptions } from '../../../journal.ts';
 import { openInScratchDirectory } from '../../../storage/scratch-directory.ts';
-import type { Settings } from '../../../wire/client-protocol.ts';
 import { LOCAL_LOG } from '../../load/hardware.ts';
+import { logTarget } from '../../load/log-target.ts';
 import { type Calls, type MeasuredSystem, ownReading, type Subject } from '../../load/subject.ts';
 import type { Reading } from '../../load/utilization.ts';
 import { appendWorkload } from '../../load/workload.ts';
@@ -13,12 +13,14 @@ import { type ReadableStore, type Reads, readTargets } from './reads.ts';
 import { Written } from './written.ts';
 
 const TRIM_MILLIS = 50;
+const MAX_KEPT_BYTES = 2 ** 30;
 
 export interface JournalOptions {
   /** Where to create the temporary directory of the log. */
   readonly parentDirectory: string;
   readonly allowBuffered: boolean;
-  /** Whether to keep all entries, so that `readBack` can check that every acknowledged entry is in the log. */
+  readonly writing?: WriteOptions;
+  /** Whether to keep the newest MAX_KEPT_BYTES, so that `readBack` can check that they are in the log. */
   readonly verify: boolean;
 }
 
@@ -26,7 +28,7 @@ export interface JournalOptions {
  * A subject with one more method, `reopen`, which closes the log and opens it with other settings. `reopen` must not be
  * called while a load is running. The log keeps its files, so that all settings are measured on the same files.
  */
-type JournalSubject = Subject & { reopen(limits: Settings): Promise<void> };
+type JournalSubject = Subject & { reopen(settings: WriteOptions): Promise<void> };
 
 export const journalSubject = (options: JournalOptions): Promise<JournalSubject> =>
   openInScratchDirectory(options.parentDirectory, (directory) => openIn(directory, options));
@@ -76,17 +78,25 @@ export function journalReading(log: DurableLog): Reading {
   return { id: LOCAL_LOG, host, roles: ['scribe', 'load'], usage: { ...usage, written: { bytes, syncs } } };
 }
 
-async function openIn(directory: string, { allowBuffered, verify }: JournalOptions): Promise<JournalSubject> {
-  const options = { directory: join(directory, 'log'), create: true, allowBuffered };
+async function openIn(directory: string, { allowBuffered, writing, verify }: JournalOptions): Promise<JournalSubject> {
+  const options = { ...writing, directory: join(directory, 'log'), create: true, allowBuffered };
   let log = await DurableLog.open(options);
   /** The index of the last entry that `follow` has read. Infinity if `follow` has not been called. */
   let readIndex = Number.POSITIVE_INFINITY;
   let scans = 0;
   let trimming = Promise.resolve(0);
   let isOpen = true;
+  /** For earlier moments, oldest first: how much the journal had written, and where the log ended. */
+  const marks: { readonly blockBytes: number; readonly lastIndex: number }[] = [];
   // Drop old entries regularly, so that a long load does not fill the disk, and the log reuses files as in production.
   const timer = setInterval(() => {
-    if (isOpen && !verify && scans === 0) trimming = log.truncatePrefix(Math.min(log.lastIndex, readIndex));
+    if (!isOpen || scans > 0) return;
+    const { blockBytes } = log.stats();
+    if (marks.at(-1)?.lastIndex !== log.lastIndex) marks.push({ blockBytes, lastIndex: log.lastIndex });
+    let unneeded = 0;
+    while (marks.length > 0 && (!verify || blockBytes - marks[0]!.blockBytes > MAX_KEPT_BYTES))
+      unneeded = marks.shift()!.lastIndex;
+    if (unneeded > 0) trimming = log.truncatePrefix(Math.min(unneeded, readIndex));
   }, TRIM_MILLIS);
   const written = new Written();
   return {
@@ -105,18 +115,7 @@ async function openIn(directory: string, { allowBuffered, verify }: JournalOptio
     target({ batch, blockSize, compressibility }: Calls) {
       const command = appendWorkload(blockSize, compressibility);
       const onAcknowledged = written.begin(command);
-      return {
-        caller() {
-          const entries = Array.from({ length: batch }, () => command(0));
-          return (first: number) => {
-            for (let at = 0; at < batch; at += 1) command(first + at, entries[at]);
-            return log.appendBatch(entries);
-          };
-        },
-        acknowledged(index: number, first: number) {
-          if (verify) onAcknowledged(index, first, batch);
-        },
-      };
+      return logTarget(log, command, batch, (index, first) => verify && onAcknowledged(index, first, batch));
     },
     async *follow(signal) {
       readIndex = 0;
@@ -128,17 +127,22 @@ async function openIn(directory: string, { allowBuffered, verify }: JournalOptio
     async readBack() {
       if (!verify) return null;
       const { acknowledgements, command } = written;
+      clearInterval(timer);
+      await trimming;
       let found = 0;
+      let inSnapshot = 0;
+      for (let index = 1; index < log.firstIndex; index += 1)
+        if (acknowledgements.sequenceAt(index) !== null) inSnapshot += 1;
       for await (const { index, bytes } of log.read()) {
         const sequence = acknowledgements.sequenceAt(index);
         if (sequence !== null && Buffer.compare(bytes, command(sequence)) === 0) found += 1;
       }
-      return { of: 'entries', acknowledged: acknowledgements.count, found, inSnapshot: 0 };
+      return { of: 'entries', acknowledged: acknowledgements.count, found, inSnapshot };
     },
-    async reopen(limits) {
+    async reopen(settings) {
       isOpen = false;
       await trimming.finally(() => log.close());
-      log = await DurableLog.open({ ...options, ...limits });
+      log = await DurableLog.open({ ...options, ...settings });
       isOpen = true;
     },
     async close() {

@@ -1,4 +1,4 @@
-# the examples of `bench` and `probe-disk` run, when they are cut to seconds
+# the examples of `bench` and `bench disk` run, when they are cut to seconds
 # Needs: etcd jq redis-server
 # Each example measures one fixed load in place of its search, which tools/bench tests.
 export SCRIPTORIUM_BENCH_SECONDS=1 SCRIPTORIUM_BENCH_WARMUP_SECONDS=0 SCRIPTORIUM_BENCH_SCRIBE_COUNT=1
@@ -6,8 +6,8 @@ export SCRIPTORIUM_PROBE_DISK_WRITES=10
 short='s/ --seconds [0-9]+//; /compare|--rate|--queue-depth/!s/scriptorium bench/& --queue-depth 8/'
 cp ledger.ts machine.ts
 
-block operating/tuning 'probe-disk'
-block reference/alarms 'probe-disk'
+block operating/tuning 'bench disk'
+block reference/alarms 'bench disk'
 block guides/benchmarking '/mnt/nvme --html' "$short"
 test -s report.html
 block guides/benchmarking '--rate 20000' "$short"

@@ -346,10 +346,6 @@ class Journal implements Omit<NativeJournal, OnlyForDurableLog> {
       .toSorted((one, other) => one - other);
   }
 
-  limitBlocks(): ReturnType<NativeJournal['limitBlocks']> {
-    return { maxBlockBytes: 2 ** 20, blocksInFlight: 1 };
-  }
-
   stats(): JournalStats {
     const stats: Partial<JournalStats> = {
       blockBytes: 0,

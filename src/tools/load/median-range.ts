@@ -1,4 +1,4 @@
-/** Statistics for `scriptorium tune`: a confidence interval for the median of measurements. */
+/** A confidence interval for the median of measurements, such as the ratios of two things that have taken turns. */
 import { median } from '../../base/statistics.ts';
 
 export interface Range {
@@ -7,6 +7,8 @@ export interface Range {
   readonly max: number;
 }
 
+/** With fewer values than this, the interval is unbounded. */
+export const MIN_VALUES = 6;
 /** The highest acceptable probability that the true median lies outside the interval. */
 const TOLERANCE = 0.05;
 
