@@ -184,16 +184,6 @@ describe('usage', () => {
       /^two reports would be written to the same file/,
     ],
     [
-      'a time limit for an experiment',
-      ['stress', '--experiment', 'power-loss', '--seconds', '10'],
-      /^--experiment cannot be combined with --seconds/,
-    ],
-    [
-      'a number of writes without an experiment',
-      ['stress', '--writes', '10'],
-      /^--writes and --fault-count require --experiment/,
-    ],
-    [
       'a load whose batches are too large for the log',
       ['bench', '--batch', '10000', '--block-size', '1k'],
       /^--batch with --block-size: a batch takes \d+ bytes; the limit is \d+; split it$/,

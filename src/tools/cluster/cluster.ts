@@ -8,8 +8,8 @@
  * - This file adds the faults. node-cluster.ts adds hosts that come and go.
  *
  * Network faults need TCP relays in front of the servers (relay.ts, wire.ts). Disk faults need the "lazy disk", a FUSE
- * file system that keeps writes in memory until they are synced (lazy-disk.ts). Both are optional. clock-jump.ts and
- * other-network.ts are loaded into a server's process, to shift its clock or to redirect its connections.
+ * file system that keeps writes in memory until they are synced (lazy-disk.ts). Both are optional. clock-jump.ts is
+ * loaded into a server's process, to shift its clock.
  */
 import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';

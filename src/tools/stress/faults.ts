@@ -10,8 +10,6 @@ import type { DiskCondition } from '../cluster/lazy-disk.ts';
 import type { NodeCluster } from '../cluster/node-cluster.ts';
 import { until } from '../cluster/until.ts';
 import type { UserMachine } from '../machine/calls.ts';
-import { runCopy } from './archive/copy.ts';
-import type { FaultyStore, StoreFault } from './archive/faulty-store.ts';
 import type { Clocks } from './clocks.ts';
 import { flipBit, flipBitsInDataBlobs, flipMarked, restartOrReplace } from './damage.ts';
 import { Operator } from './host-faults.ts';
@@ -21,7 +19,6 @@ import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.
 /** What a cluster depends on in addition to its servers and their disks. */
 interface Environment {
   readonly clocks: Clocks;
-  readonly store: FaultyStore;
   /** How often this fault has come before. */
   readonly round: number;
 }
@@ -72,7 +69,7 @@ async function degradeDisks(cluster: Cluster, random: Random, condition: DiskCon
 /** Runs an operator's command, with retries. An attempt may fail during an election, or on a busy machine. */
 export async function command(cluster: Cluster, ...args: readonly string[]): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    const shardFlags = args[0] === 'members' || args[0] === 'archive' ? [] : cluster.shardFlags;
+    const shardFlags = args[0] === 'archive' ? [] : cluster.shardFlags;
     const { code, stderr } = await scriptorium(...args, ...shardFlags, '--cluster', cluster.clusterFile);
     if (code === 0) return;
     if (attempt === ATTEMPTS) throw new Error(`scriptorium ${args.join(' ')}: ${stderr}`);
@@ -86,13 +83,6 @@ async function restart(cluster: Cluster, ids: readonly string[]): Promise<void> 
 
 const restartWorkers = (cluster: Cluster): Promise<void> => restart(cluster, idsOf(cluster.workers));
 const newVersion = (random: Random): number => random.integer(2, 1_000_000);
-
-const archiveFault =
-  (fault: StoreFault): Fault =>
-  ({ clusterId, shard }, random, { store }) =>
-    store.damage(shard === 0 ? clusterId : `${clusterId}/shards/${shard}`, fault, random, () =>
-      hold(random, 1_000, 4_000),
-    );
 
 async function kill(cluster: Cluster, random: Random, victim?: string): Promise<string> {
   const id = victim ?? (await someone(cluster, random));
@@ -260,12 +250,6 @@ export const FAULTS = {
     const dataBlobs = flipBitsInDataBlobs(directory, random);
     return `one bit changed in a file${dataBlobs === 0 ? '' : ` and in ${dataBlobs} data blobs`} of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
   },
-  'archive-loss': archiveFault('lost'),
-  'archive-rot': archiveFault('damaged'),
-  'archive-cut': archiveFault('cut'),
-  'archive-away': async (_cluster, random, { store }) =>
-    `every request to the store failed, for ${await store.away(() => hold(random, 1_000, 8_000))}`,
-  copy: runCopy,
   'slow-disk': async (cluster, random) => {
     const millis = random.integer(10, 100);
     cluster.setSyncMillis(millis);
@@ -318,9 +302,6 @@ export const PRESETS = {
 } as const satisfies Readonly<Record<string, readonly FaultName[]>>;
 export type Preset = keyof typeof PRESETS;
 
-/** If a run includes any of these faults, its cluster gets an archive. */
-export const ARCHIVE_FAULTS = FAULT_NAMES.filter((name) => name.startsWith('archive-') || name === 'copy');
-
 const ONLY_EMBEDDED: readonly FaultName[] = [
   'restart',
   'blocked-loop',
@@ -335,10 +316,9 @@ const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
   'clock-step': NO_CLOCK,
   'sick-scribe': 'a scribe cannot be paused while the worker in the same process restarts',
   members: 'it replaces a separate scribe; use replace-host and scale',
-  copy: "this tool cannot put a node's thread on another network",
 };
 
-const NEED_SNAPSHOTS = ['snapshot', 'upgrade-code', 'deploy', 'snapshot-rot', 'sick-scribe', ...ARCHIVE_FAULTS];
+const NEED_SNAPSHOTS = ['snapshot', 'upgrade-code', 'deploy', 'snapshot-rot', 'sick-scribe'];
 
 /** Returns the reason why this kind of cluster does not support a fault, or null if it does. */
 export function whyUnsupported(name: FaultName, isEmbedded: boolean, machine?: UserMachine | null): string | null {

@@ -48,19 +48,9 @@ export function writeBase(directory: string, { module }: { readonly module: URL 
   writeFileSync(join(directory, 'base.mjs'), `import made from "${module}";\nexport default made.default ?? made;\n`);
 }
 
-/** Writes a `base.mjs` that exports the typed state machine. Each release raises its version and adds a migration. */
-export function writeTypedBase(directory: string): void {
-  const text = `import * as library from 'scriptorium/machine';
-import { stressMachine } from '${new URL('typed/machine.js', import.meta.url)}';
-import { release } from './release.mjs';
-export default stressMachine(library, release.version);
-`;
-  writeFileSync(join(directory, 'base.mjs'), text);
-}
-
 /**
- * Writes `release.mjs`. The file also holds a `version`, which rises by one with each call. `writeTypedBase` uses that
- * as the version of the typed state machine.
+ * Writes `release.mjs`. The file also holds a `version`, which rises by one with each call. A typed state
+ * machine can use that as its own version, so that each deploy migrates its state.
  * @param number - Any number that the caller chooses to identify the release.
  */
 export function writeRelease(directory: string, number: number, isLossy = false): void {

@@ -152,21 +152,9 @@ function statsTables(result: StressResult): Table[] {
   return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
 }
 
-/** Maps the names of some statistics to their names in the stored report, which calls data blobs "packs". */
-const STORED_NAMES: Readonly<Record<string, string>> = {
-  'data blobs written, at least': 'packs written, at least',
-  'data blobs given up': 'packs given up',
-};
-
 /** Returns the JSON that is stored in `timeline.json` and in the page. There, the statistics are called `figures`. */
 function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
-  const entries = Object.entries(stats).map(([name, count]) => [STORED_NAMES[name] ?? name, count]);
-  return {
-    schema: STRESS_SCHEMA,
-    seed,
-    ...rest,
-    figures: Object.fromEntries(entries),
-  };
+  return { schema: STRESS_SCHEMA, seed, ...rest, figures: stats };
 }
 
 /** Returns the HTML of the report. It shows `command`, so that a reader can repeat the run. */

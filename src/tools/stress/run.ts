@@ -8,12 +8,12 @@
  * - an existing cluster, into which no faults are injected (running-cluster.ts).
  *
  * A workload (workload.ts) is a set of clients that keep reading and writing, and a checker of the answers that they
- * get. There are workloads for the disks (records/), the key-value store (store-workload.ts), named logs (logs/), a
- * typed state machine (typed/) and a user's state machine (machine/).
+ * get. There are workloads for the disks (records/), the key-value store (store-workload.ts) and a user's state
+ * machine (machine/). The project's own tests pass in further workloads and faults (test/tools/stress).
  *
  * The run proceeds in phases. A phase consists of one fault and the recovery from it, and is checked while the next
- * phase runs. At the end, old data is read again, the scribes' logs are compared, and the archive, if there is one, is
- * restored and checked. schedule.ts chooses the faults, timeline.ts measures latencies and outages throughout, and
+ * phase runs. At the end, old data is read again, and the scribes' logs are compared.
+ * schedule.ts chooses the faults, timeline.ts measures latencies and outages throughout, and
  * headline.ts and report-page.ts present the result.
  */
 
@@ -26,7 +26,6 @@ import { until } from '../cluster/until.ts';
 import { doubtsAtStart } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
 import { WrongAnswer } from './answers.ts';
-import type { FaultName } from './faults.ts';
 import { trimServerLogs } from './history-files.ts';
 import { HostWatch } from './host-watch.ts';
 import { Random } from './random.ts';
@@ -85,9 +84,9 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   /** The warnings of the target and its disks, and the ways in which the workloads were weaker than planned. */
   readonly doubts: readonly string[];
   /** The faults that were asked for, but never began. */
-  readonly missedFaults: readonly FaultName[];
+  readonly missedFaults: readonly string[];
   /** The fault from which the cluster had not recovered yet. It is not among `faults`. */
-  readonly unfinishedFault: FaultName | null;
+  readonly unfinishedFault: string | null;
   /** The rate before the first fault, in the unit of `recorded.throughput`. 0 if it was not measured. */
   readonly usualRate: number;
   readonly recordBytes: Timeline['recordBytes'];
@@ -342,7 +341,7 @@ class Stress {
   }
 
   /** Injects a fault, waits for the recovery, and returns what both have cost. */
-  async #suffer(faults: TargetFaults, name: FaultName): Promise<FaultRecord> {
+  async #suffer(faults: TargetFaults, name: string): Promise<FaultRecord> {
     const timeline = this.#timeline;
     this.#step = `the fault ${name}`;
     this.#showProgress();

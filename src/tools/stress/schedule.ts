@@ -8,13 +8,11 @@
  */
 import { formatSpan } from '../../base/format.ts';
 import { sum } from '../../base/statistics.ts';
-import type { FaultName } from './faults.ts';
 import { Random } from './random.ts';
 
 /** Rough durations with the recovery, on a quiet host. */
 const SHORT_SECONDS = 4;
-const LONGER_SECONDS: { readonly [name in FaultName]?: number } = {
-  'archive-away': 8,
+const LONGER_SECONDS: Readonly<Partial<Record<string, number>>> = {
   'exchange-addresses': 12,
   'lossy-deploy': 20,
   'replace-host': 20,
@@ -22,7 +20,6 @@ const LONGER_SECONDS: { readonly [name in FaultName]?: number } = {
   'snapshot-rot': 10,
   'stale-list': 15,
   'upgrade-code': 10,
-  copy: 30,
   deploy: 10,
   members: 8,
   restart: 8,
@@ -43,18 +40,18 @@ const WATCH_SECONDS = 60;
 export class Schedule {
   /** The time limit. It is infinite if the run is one round. */
   readonly seconds: number;
-  readonly #names: readonly FaultName[];
+  readonly #names: readonly string[];
   readonly #typical: typeof LONGER_SECONDS;
   readonly #random: Random;
-  readonly #begun = new Set<FaultName>();
-  readonly #tookSeconds = new Map<FaultName, number>();
+  readonly #begun = new Set<string>();
+  readonly #tookSeconds = new Map<string, number>();
   /** The faults of this round that have not begun. */
-  #left: FaultName[];
+  #left: string[];
   #round = 1;
-  #current: { readonly name: FaultName; readonly startSeconds: number } | null = null;
+  #current: { readonly name: string; readonly startSeconds: number } | null = null;
 
   /** `typicalSeconds` has the faults that take longer on this target than on a local cluster. */
-  constructor(seed: number, names: readonly FaultName[], seconds?: number, typicalSeconds: typeof LONGER_SECONDS = {}) {
+  constructor(seed: number, names: readonly string[], seconds?: number, typicalSeconds: typeof LONGER_SECONDS = {}) {
     this.seconds = seconds ?? (names.length === 0 ? WATCH_SECONDS : Infinity);
     this.#names = names;
     this.#left = [...names];
@@ -63,12 +60,12 @@ export class Schedule {
   }
 
   /** The faults that have never begun. */
-  get missed(): FaultName[] {
+  get missed(): string[] {
     return [...new Set(this.#names)].filter((name) => !this.#begun.has(name));
   }
 
   /** The fault that has begun and not ended. */
-  get current(): FaultName | null {
+  get current(): string | null {
     return this.#current?.name ?? null;
   }
 
@@ -77,15 +74,15 @@ export class Schedule {
   }
 
   /** Chooses the next fault. Returns null if no fault fits into the time that is left. */
-  begin(nowSeconds: number, lastInRound: readonly FaultName[] = []): FaultName | null {
+  begin(nowSeconds: number, lastInRound: readonly string[] = []): string | null {
     const lastSeconds = this.seconds + OVERTIME_SECONDS;
-    const endsInTime = (name: FaultName): boolean => {
+    const endsInTime = (name: string): boolean => {
       const isUntried = name in this.#typical && !this.#tookSeconds.has(name);
       return nowSeconds + (isUntried ? UNTRIED_MARGIN : 1) * this.#expected(name) <= lastSeconds;
     };
     // Neither the margin nor a slow start may leave a run without any fault, if its shortest fault fits the whole limit.
     const shortest = Math.min(lastSeconds, ...this.#names.map((name) => this.#expected(name)));
-    const fits = (name: FaultName): boolean => {
+    const fits = (name: string): boolean => {
       if (this.#begun.size > 0) return endsInTime(name);
       return this.#names.includes('kill') ? name === 'kill' : endsInTime(name) || this.#expected(name) <= shortest;
     };
@@ -127,8 +124,8 @@ export class Schedule {
     return `about ${span(rest + sum(this.#left.map((name) => this.#expected(name))))} left`;
   }
 
-  #expected(name: FaultName): number {
-    const typical = (fault: FaultName): number => this.#typical[fault] ?? SHORT_SECONDS;
+  #expected(name: string): number {
+    const typical = (fault: string): number => this.#typical[fault] ?? SHORT_SECONDS;
     const took = this.#tookSeconds;
     const factor = took.size === 0 ? 1 : sum([...took.values()]) / sum([...took.keys()].map(typical));
     return took.get(name) ?? factor * typical(name);

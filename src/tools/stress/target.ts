@@ -7,7 +7,6 @@ import type { Access } from '../../net/security.ts';
 import { Client, type ClientOptions } from '../../node/client/client.ts';
 import type { HostNames } from '../bench/host-observer.ts';
 import type { Finished } from '../cluster/command.ts';
-import type { FaultName } from './faults.ts';
 import type { Caller } from './store-access.ts';
 import type { FaultRecord } from './timeline.ts';
 
@@ -53,15 +52,15 @@ export const callerOf = async (servers: Servers, number: number): Promise<Caller
 
 export interface TargetFaults {
   /** The faults of one round. */
-  readonly names: readonly FaultName[];
+  readonly names: readonly string[];
   /** In each round, these faults come after all others. */
-  readonly lastInRound?: readonly FaultName[];
+  readonly lastInRound?: readonly string[];
   /** The rough duration of each fault that takes much longer here than on a local cluster. */
-  readonly typicalSeconds?: { readonly [name in FaultName]?: number };
+  readonly typicalSeconds?: Readonly<Partial<Record<string, number>>>;
   /** True if a recovery may take over a minute: hosts reboot, or all workers of many shards start on one host. */
   readonly hasLongOutages?: boolean;
   /** Injects a fault and ends it. Resolves to a description of what was done. */
-  inject(name: FaultName, earlier: readonly FaultRecord[]): Promise<string>;
+  inject(name: string, earlier: readonly FaultRecord[]): Promise<string>;
   /** Waits until there is a leader, and every server has the committed entries. */
   caughtUp(): Promise<void>;
 }

@@ -31,7 +31,7 @@ test("a shard's thread has the shifted clock and the other network of its proces
   const { port } = listener.address() as AddressInfo;
   const clocks = new Clocks(directory);
   clocks.step(2 * DAY_MILLIS);
-  const network = new URL(`../../../src/tools/cluster/other-network.js?1=${port}`, import.meta.url);
+  const network = new URL(`../stress/archive/other-network.js?1=${port}`, import.meta.url);
   const server = fork(join(directory, 'server.js'), { execArgv: [...clocks.nodeFlags, '--import', network.href] });
   context.after(() => void server.kill('SIGKILL'));
   const [seen] = await once(server, 'message');

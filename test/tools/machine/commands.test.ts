@@ -43,14 +43,7 @@ test('bench loads a typed machine, and reports its commands and refusals', async
 const stress = (...args: string[]) => scriptorium('stress', '--out-dir', temporaryDirectory(), ...args);
 
 test('stress finds the ledger example valid under faults', async () => {
-  const sound = await stress(
-    '--machine',
-    example('ledger'),
-    '--calls',
-    example('calls'),
-    '--faults',
-    'kill,archive-cut',
-  );
+  const sound = await stress('--machine', example('ledger'), '--calls', example('calls'), '--faults', 'kill,snapshot');
   assert.equal(sound.code, 0, sound.stdout + sound.stderr);
 });
 

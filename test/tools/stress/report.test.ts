@@ -36,9 +36,9 @@ test('with a time limit, only faults that fit begin, and the others are named', 
 });
 
 test('a long fault that has not come yet needs a margin, unless the run would have no fault', () => {
-  assert.doesNotMatch(follow(new Schedule(1, ['copy', 'kill'], 60), 4).join(), /copy/);
-  assert.equal(new Schedule(1, ['copy'], 60).begin(0), 'copy');
-  assert.equal(new Schedule(1, ['copy'], 10).begin(0), null);
+  assert.doesNotMatch(follow(new Schedule(1, ['scale', 'kill'], 50), 4).join(), /scale/);
+  assert.equal(new Schedule(1, ['scale'], 50).begin(0), 'scale');
+  assert.equal(new Schedule(1, ['scale'], 10).begin(0), null);
   assert.equal(new Schedule(1, ['wipe', 'kill'], 10).begin(20), 'kill');
 });
 

@@ -64,8 +64,8 @@ test('a run that has no time for all its faults kills the leader, and is not val
 
 test('a fault that does not fit the kind of cluster is refused by name', async () => {
   assert.match(
-    (await scriptorium('stress', '--embedded', '--faults', 'kill,copy')).stderr,
-    /BAD_OPTION: --faults copy: /,
+    (await scriptorium('stress', '--embedded', '--faults', 'kill,members')).stderr,
+    /BAD_OPTION: --faults members: /,
   );
   assert.match((await scriptorium('stress', '--faults', 'restart')).stderr, /--faults restart: it needs --embedded/);
 });

@@ -6,7 +6,6 @@ import { freeBytes } from '../../../storage/device.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { defaultScratchParent } from '../../../tools/cluster/scratch.ts';
 import { MAX_BYTES_IN_FLIGHT } from '../../../tools/load/load.ts';
-import { ARCHIVE_FAULTS, type FaultName } from '../../../tools/stress/faults.ts';
 import { meanAppendBytesOf, neededBytesPerScribe, type RecordOptions } from '../../../tools/stress/records/plan.ts';
 import { badOption, integer, integers, type Settings } from '../../options/options.ts';
 import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
@@ -15,11 +14,8 @@ const DEFAULT_BLOCK_SIZES = [256, 65_536];
 const DEFAULT_QUEUE_DEPTH = 256;
 /** The client holds up to two copies of each append in flight. */
 const MAX_QUEUED_BYTES = 1024 ** 3;
-/**
- * The disk space of a temporary cluster, in multiples of one scribe's space. A fourth scribe may join. An archive needs
- * room for itself, and for a copied or a restored cluster. The margin is for other programs.
- */
-const SHARES = { scribes: 4, margin: 1, archive: 4 };
+/** The disk space of a temporary cluster, in multiples of one scribe's: a fourth scribe may join, and one share stays free. */
+const SHARES = 5;
 
 export const recordOptions = {
   rate: integer({
@@ -79,10 +75,8 @@ export function recordOptionsOf(
 }
 
 /** Describes the disk of a temporary cluster. Rejects if no directory can be made there. */
-export async function ownDiskOf({ dir }: RecordSettings, faults: readonly FaultName[]) {
+export async function ownDiskOf({ dir }: RecordSettings) {
   const path = resolve(dir ?? defaultScratchParent());
   await (await makeScratchDirectory(path)).remove();
-  const hasArchive = faults.some((name) => ARCHIVE_FAULTS.includes(name));
-  const scribes = SHARES.scribes + SHARES.margin + (hasArchive ? SHARES.archive : 0);
-  return { path, name: `--dir ${path}`, freeBytes: (await freeBytes(path)) ?? 0, scribes };
+  return { path, name: `--dir ${path}`, freeBytes: (await freeBytes(path)) ?? 0, scribes: SHARES };
 }

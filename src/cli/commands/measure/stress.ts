@@ -9,7 +9,6 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { formatCounted } from '../../../base/format.ts';
 import { random } from '../../../base/random.ts';
 import { MAX_SHARDS } from '../../../core/limits.ts';
 import { compactLog } from '../../../net/rpc/snapshots.ts';
@@ -21,7 +20,6 @@ import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { withOutcome } from '../../../tools/fleet/host.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
-import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
 import { describeCost } from '../../../tools/stress/fault-costs.ts';
 import {
   FAULT_NAMES,
@@ -35,7 +33,6 @@ import {
 import { FLEET_FAULTS } from '../../../tools/stress/fleet/faults.ts';
 import { healFleet, smallestDiskOf, stressFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { headlineOf } from '../../../tools/stress/headline.ts';
-import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
 import type { RecordOptions } from '../../../tools/stress/records/plan.ts';
@@ -50,12 +47,12 @@ import type { FaultRecord } from '../../../tools/stress/timeline.ts';
 import type { OpenWorkload } from '../../../tools/stress/workload.ts';
 import { describeHeadline, describeSentences, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortOnStopSignal, outliveTerminal, stopSignalOfMeasurement } from '../../lifetime.ts';
+import { abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
-import { badOption, choice, choices, directoryPath, integer, type Settings, toggle } from '../../options/options.ts';
+import { badOption, choices, directoryPath, integer, type Settings, toggle } from '../../options/options.ts';
 import { dashed } from '../../options/settings.ts';
 import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
-import { formatCount, formatTable, note, print, runProgress } from '../../output.ts';
+import { formatTable, note, print, runProgress } from '../../output.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 import { ownDiskOf, recordFlagsOf, recordOptions, recordOptionsOf } from './stress-load.ts';
 
@@ -84,7 +81,7 @@ const options = {
     description:
       'What the clients do; by default records,store: a heavy load of verified records, beside a check of the ' +
       'key-value store',
-    choices: ['records', 'store', ...LOG_WORKLOADS],
+    choices: ['records', 'store'],
   }),
   ...recordOptions,
   ...machineOptions,
@@ -100,25 +97,6 @@ const options = {
       'Allow the power-loss fault to force a reboot of all hosts of a fleet, which affects everything that runs there.',
   }),
   ...clusterOptions,
-  experiment: choice({
-    description:
-      'Instead of a normal run, repeat a Jepsen test of NATS 2.12.1, and count the acknowledged writes that are ' +
-      'lost.',
-    defaultValue: 'none',
-    choices: ['none', 'power-loss', 'bit-flip-minority'],
-  }),
-  writes: integer({
-    description: 'Number of acknowledged writes in an --experiment.',
-    defaultValue: 100_000,
-    minimum: 1,
-    maximum: 10_000_000,
-  }),
-  faultCount: integer({
-    description: 'Number of faults in an --experiment.',
-    defaultValue: 20,
-    minimum: 1,
-    maximum: 100_000,
-  }),
   outDir: directoryPath({ description: 'Directory for the histories, logs and report; by default `stress-SEED`.' }),
 };
 
@@ -149,42 +127,6 @@ const describeResult = (result: StressResult, directory: string): string =>
     formatTable(statsRowsOf(result)),
     describeSentences([...result.drives.map((drive) => `On ${drive}.`), `See ${join(directory, 'report.html')}`]),
   ]);
-
-/** Runs an `--experiment`, prints its result beside Jepsen's result for NATS, and returns the exit code. */
-async function experiment(
-  name: ExperimentName,
-  { writes, faultCount, seed }: { readonly writes: number; readonly faultCount: number; readonly seed: number },
-): Promise<number> {
-  const { elsewhere, fault, cluster }: Experiment = EXPERIMENTS[name];
-  const obstacle = cluster.lazyDisk === true ? noLazyDisk() : null;
-  if (obstacle !== null) throw badOption(`--experiment ${name}: ${obstacle}`);
-  const progress = runProgress();
-  note(`${name}: ${formatCounted(writes, 'write')}, ${formatCounted(faultCount, 'fault')}, seed ${seed}`);
-  const result = await runExperiment(name, {
-    writes,
-    faultCount,
-    seed,
-    signal: stopSignalOfMeasurement([]),
-    onProgress: (acknowledged, injected) =>
-      progress.update(`${formatCount(acknowledged)} acknowledged, ${injected} of ${faultCount} faults`),
-  });
-  progress.end();
-  const lost = result.acknowledged - result.found;
-  print(
-    formatTable([
-      ['', 'NATS 2.12.1, tested by Jepsen', 'Scriptorium, here'],
-      ['fault', elsewhere.fault, fault],
-      [
-        'result',
-        elsewhere.result,
-        `${formatCount(lost)} of ${formatCount(result.acknowledged)} acknowledged writes lost`,
-      ],
-      ['', elsewhere.source, `${formatCounted(result.faultCount, 'fault')} in ${Math.round(result.seconds)} s`],
-    ]),
-  );
-  if (lost > 0) return EXIT_CODES.invalid;
-  return result.faultCount < faultCount || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
-}
 
 /**
  * Returns the faults that `--faults` names, an empty list if the flag is absent, or null for `--faults none`. A preset stands
@@ -231,26 +173,12 @@ async function fleetToStress(settings: Settings<typeof options>, machine: UserMa
   return null;
 }
 
-/**
- * Returns the workloads in `--workloads` that use named logs. Throws BAD_OPTION if they conflict with other options.
- */
-function logWorkloads(settings: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
-  const { workloads } = settings;
-  const named = LOG_WORKLOADS.filter((name) => workloads.includes(name));
-  if (named.length > 0 && workloads.includes('store'))
-    throw badOption('--workloads store can be combined only with records: the others need a different state machine');
-  if (named.length > 0 && isClusterGiven(settings))
-    throw badOption(`--workloads ${named.join()} cannot be combined with a running cluster: it starts its own`);
-  return named;
-}
-
 /** Returns whether the run has the load of records. Throws BAD_OPTION if it has none, and an option asks for it. */
 function hasRecords(settings: Settings<typeof options>, fleet: Fleet | null): boolean {
-  const { workloads, machine, experiment } = settings;
+  const { workloads, machine } = settings;
   const isNamed = workloads.includes('records');
   const obstacle = [
     machine !== undefined && 'with --machine, the load consists of your commands',
-    experiment !== 'none' && 'an --experiment has a load of its own',
     isClusterGiven(settings) &&
       fleet === null &&
       'a running cluster gets no such load, unless it is a fleet under faults',
@@ -263,14 +191,12 @@ function hasRecords(settings: Settings<typeof options>, fleet: Fleet | null): bo
 }
 
 /** Returns the workloads that run in each shard, which are all but the load of records. */
-async function workloadsOf(
+function workloadsOf(
   settings: Settings<typeof options>,
   machine: UserMachine | null,
   isLoaded: boolean,
-): Promise<OpenWorkload[]> {
-  const named = logWorkloads(settings);
+): OpenWorkload[] {
   if (machine !== null) return [(context) => openMachine(machine, context)];
-  if (named.length > 0) return await loadLogWorkloads(named);
   if (settings.workloads.length > 0 && !settings.workloads.includes('store')) return [];
   return [isLoaded || settings.shards > 1 ? openPacedStore : openStore];
 }
@@ -288,7 +214,6 @@ async function openTarget(
 ): Promise<Target> {
   const { cluster, allowReboot, allowRandomCommands, embedded: isEmbedded } = settings;
   const faults = namedFaults(settings, machine) ?? [];
-  const named = logWorkloads(settings);
   if (!isClusterGiven(settings))
     return await startOwnCluster({
       seed,
@@ -297,8 +222,6 @@ async function openTarget(
       hasRecords: records !== null,
       isEmbedded,
       shards: settings.shards,
-      hasLogs: named.length > 0,
-      isTyped: named.includes('typed'),
       machine,
       directory,
     });
@@ -331,49 +254,30 @@ export const stress = defineCommand({
     '--seconds 600 --faults all',
     '--faults kill-all,partition',
     '--dir /mnt/nvme --block-size 4096 --rate 20000',
-    '--workloads streams,groups',
     '--machine ledger.ts --calls calls.ts',
     '--cluster fleet/cluster.json --allow-reboot',
   ],
   options,
   async run(settings) {
-    const { seconds, seed: chosen, faults, outDir, experiment: repeated, writes, faultCount } = settings;
-    if (isClusterGiven(settings) && repeated !== 'none')
-      throw badOption('--experiment cannot be combined with --peers or --cluster: it starts its own cluster');
-    if (
-      repeated !== 'none' &&
-      (seconds !== undefined || outDir !== undefined || faults.length > 0 || settings.workloads.length > 0)
-    )
-      throw badOption(
-        '--experiment cannot be combined with --seconds, --faults, --workloads or --out-dir; set its length with --writes',
-      );
-    if (
-      repeated === 'none' &&
-      (writes !== options.writes.defaultValue || faultCount !== options.faultCount.defaultValue)
-    )
-      throw badOption('--writes and --fault-count require --experiment; set the length of a normal run with --seconds');
-    if (settings.embedded && (isClusterGiven(settings) || repeated !== 'none'))
-      throw badOption('--embedded cannot be combined with --peers, --cluster or --experiment');
-    if (settings.shards > 1 && (isClusterGiven(settings) || repeated !== 'none'))
-      throw badOption('--shards cannot be combined with --peers, --cluster or --experiment');
-    if (settings.shards > 1 && settings.workloads.includes('streams'))
-      throw badOption(
-        '--shards cannot be combined with --workloads streams, whose clients use the HTTP port of one log',
-      );
-    if (settings.dir !== undefined && (isClusterGiven(settings) || repeated !== 'none'))
-      throw badOption('--dir cannot be combined with --peers, --cluster or --experiment');
+    const { seconds, seed: chosen, faults, outDir } = settings;
+    const ofOwnCluster = [
+      settings.embedded && '--embedded',
+      settings.shards > 1 && '--shards',
+      settings.dir && '--dir',
+    ].find(Boolean);
+    if (ofOwnCluster && isClusterGiven(settings))
+      throw badOption(`${ofOwnCluster} cannot be combined with --peers or --cluster`);
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
-    if (settings.machine !== undefined && (settings.workloads.length > 0 || repeated !== 'none'))
-      throw badOption('--machine cannot be combined with --workloads or --experiment');
+    if (settings.machine !== undefined && settings.workloads.length > 0)
+      throw badOption('--machine cannot be combined with --workloads');
     const machine = await machineOf(settings, seed);
     if (machine?.invariants.length === 0)
       note('only the replay is checked; to check more, export `invariants` from the module given as --calls');
-    const fleet = repeated === 'none' ? await fleetToStress(settings, machine) : null;
+    const fleet = await fleetToStress(settings, machine);
     const isLoaded = hasRecords(settings, fleet);
-    if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
-    const workloads = await workloadsOf(settings, machine, isLoaded);
+    const workloads = workloadsOf(settings, machine, isLoaded);
     if (fleet !== null) await healFleet(fleet);
-    const disk = isClusterGiven(settings) ? null : await ownDiskOf(settings, ownFaults(settings, machine));
+    const disk = isClusterGiven(settings) ? null : await ownDiskOf(settings);
     const records = isLoaded ? recordOptionsOf(settings, seed, disk ?? (await smallestDiskOf(fleet!))) : null;
     const directory = resolve(outDir ?? `stress-${seed}`);
     await makeEmpty(directory);

@@ -190,7 +190,7 @@ export async function stressFleet(
       names: faults,
       typicalSeconds: { 'power-loss': REBOOT_SECONDS },
       hasLongOutages: faults.includes('power-loss'),
-      inject(name, earlier) {
+      inject(name: FaultName, earlier) {
         const random = new Random(options.seed + earlier.length + 1);
         const round = earlier.filter((fault) => fault.name === name).length;
         return FLEET_FAULTS[name]!.strike({ fleet, contacts: loaded, inventories, random, round });

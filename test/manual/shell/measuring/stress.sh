@@ -9,9 +9,7 @@ block guides/stress 'unshare' "s/--faults disk/--faults torn-tail/; $out"
 block guides/stress '--rate' "$short"
 block guides/stress '--embedded' "$short"
 block guides/stress 'fast-check' "$short"
-block guides/stress '--workloads' "$short"
 block guides/stress '--shards' "$short"
-block guides/stress '--experiment' 's/--writes .*/--writes 500 --fault-count 1/'
 block guides/testing-a-drive 'burn-in' 's/80% --passes 10/256MiB --passes 1/'
 
 export PEERS=a:7101

@@ -1,30 +1,16 @@
-/** Loads the stress workloads that use named logs, by the names that `--workloads` accepts. */
+/** The stress workloads that use named logs, and the options of a cluster that can run them. */
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/queries.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { Client } from '../../../node/client/client.ts';
-import { Clients } from '../clients.ts';
-import { clientOptionsOf } from '../target.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../../src/apps/logs/format/queries.ts';
+import { Client } from '../../../../src/node/client/client.ts';
+import { Clients } from '../../../../src/tools/stress/clients.ts';
+import { clientOptionsOf } from '../../../../src/tools/stress/target.ts';
+import type { OpenWorkload, Workload, WorkloadContext } from '../../../../src/tools/stress/workload.ts';
 import { openTyped } from '../typed/workload.ts';
-import type { OpenWorkload, Workload, WorkloadContext } from '../workload.ts';
 import { openGroups } from './groups.ts';
-
-export const LOG_WORKLOADS = ['streams', 'groups', 'typed'] as const;
-
-const STOCK_CLIENT = '@durable-streams/client';
-
-async function loadStreams(): Promise<OpenWorkload> {
-  try {
-    return (await import('./streams.ts')).openStreams;
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw cause;
-    const remedy = `run \`npm install ${STOCK_CLIENT}\` where scriptorium is installed`;
-    throw new ScriptoriumError('BAD_OPTION', `--workloads streams needs the Durable Streams client; ${remedy}`, {
-      cause,
-    });
-  }
-}
+import { openStreams } from './streams.ts';
 
 const REST_MILLIS = 250;
 
@@ -66,13 +52,17 @@ async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
   };
 }
 
-/**
- * Returns the workloads in `names`, followed by `watchFlushing`. Rejects with BAD_OPTION if a workload needs a package
- * that is not installed.
- */
-export async function loadLogWorkloads(names: readonly (typeof LOG_WORKLOADS)[number][]): Promise<OpenWorkload[]> {
-  const named = await Promise.all(
-    names.map((name) => (name === 'streams' ? loadStreams() : { groups: openGroups, typed: openTyped }[name])),
-  );
-  return [...named, watchFlushing];
+export const LOG_WORKLOADS: readonly OpenWorkload[] = [openStreams, openGroups, openTyped, watchFlushing];
+
+/** Writes a `base.mjs` that exports the typed state machine. Each release raises its version and adds a migration. */
+function writeLogMachine(directory: string): void {
+  const text = `import * as library from 'scriptorium/machine';
+import { stressMachine } from '${new URL('../typed/machine.js', import.meta.url)}';
+import { release } from './release.mjs';
+export default stressMachine(library, release.version);
+`;
+  writeFileSync(join(directory, 'base.mjs'), text);
 }
+
+/** The named logs flush several data blobs per second, so that each fault interrupts a flush, a compaction or a deletion. */
+export const LOG_CLUSTER = { writeLogMachine, settings: { flushing: { flushBytes: 256 * 1024, flushMillis: 500 } } };

@@ -8,8 +8,8 @@
  * A job may be delivered more than `maxDeliveries` times, because a shared delivery that ends in silence does not count.
  * But it never fails more often than that, and it never becomes a dead letter through a shared silence.
  */
-import { MAX_SILENCES } from '../../../apps/logs/format/groups.ts';
-import { WrongAnswer } from '../answers.ts';
+import { MAX_SILENCES } from '../../../../src/apps/logs/format/groups.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
 
 interface Delivery {
   readonly index: number;

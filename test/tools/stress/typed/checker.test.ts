@@ -1,9 +1,9 @@
 /** Tests the checker of the typed machine workload on one valid history, and on a history for each wrong answer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
-import { type Answer, TypedChecker } from '../../../src/tools/stress/typed/checker.ts';
-import type { Happening, LoggedEvent } from '../../../src/tools/stress/typed/events.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
+import { type Answer, TypedChecker } from './checker.ts';
+import type { Happening, LoggedEvent } from './events.ts';
 
 type Step = (checker: TypedChecker) => void;
 

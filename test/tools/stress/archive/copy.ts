@@ -5,17 +5,17 @@
 import { existsSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { allEnded } from '../../../base/concurrency.ts';
-import { formatSpan } from '../../../base/format.ts';
-import { majority } from '../../../core/quorum.ts';
-import { splitAddress } from '../../../net/address.ts';
-import { freePorts } from '../../../net/free-ports.ts';
-import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
-import type { Cluster } from '../../cluster/cluster.ts';
-import { runCommand } from '../../cluster/command.ts';
-import { clusterFileIn } from '../../cluster/layout.ts';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
-import { until } from '../../cluster/until.ts';
+import { allEnded } from '../../../../src/base/concurrency.ts';
+import { formatSpan } from '../../../../src/base/format.ts';
+import { majority } from '../../../../src/core/quorum.ts';
+import { splitAddress } from '../../../../src/net/address.ts';
+import { freePorts } from '../../../../src/net/free-ports.ts';
+import { makeScratchDirectory } from '../../../../src/storage/scratch-directory.ts';
+import type { Cluster } from '../../../../src/tools/cluster/cluster.ts';
+import { runCommand } from '../../../../src/tools/cluster/command.ts';
+import { clusterFileIn } from '../../../../src/tools/cluster/layout.ts';
+import { LocalCluster } from '../../../../src/tools/cluster/local-cluster.ts';
+import { until } from '../../../../src/tools/cluster/until.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 
 /**
@@ -71,7 +71,7 @@ async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster
   const query = [...scribes, ...workers].map(
     (it) => `${splitAddress(it.address).port}=${splitAddress(it.behind).port}`,
   );
-  const network = `${new URL('../../cluster/other-network.js', import.meta.url)}?${query.join('&')}`;
+  const network = `${new URL('other-network.js', import.meta.url)}?${query.join('&')}`;
   const { nodeFlags = [] } = cluster.options;
   const copy = new LocalCluster(
     { shape: 'separate', directory, scribes, workers },

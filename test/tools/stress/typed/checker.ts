@@ -8,7 +8,7 @@
  *
  * A violation throws WrongAnswer.
  */
-import { WrongAnswer } from '../answers.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
 import type { LoggedEvent } from './events.ts';
 
 /** The answer to a call: the sequence number of its event, or `refused`. A refused call must have no event. */

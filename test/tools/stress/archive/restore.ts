@@ -1,23 +1,22 @@
 /** The last check of a stress run with an archive: restores a new cluster from the archive alone. */
-import { logsStats } from '../../../apps/logs/server/status.ts';
-import { sum } from '../../../base/statistics.ts';
-import { ANYBODY } from '../../../net/rpc/status-queries.ts';
-import { Cluster, type ClusterOptions } from '../../cluster/cluster.ts';
-import { scriptorium } from '../../cluster/command.ts';
-import { WrongAnswer } from '../answers.ts';
-import type { Servers, Stats } from '../target.ts';
+import { logsStats } from '../../../../src/apps/logs/server/status.ts';
+import { sum } from '../../../../src/base/statistics.ts';
+import { ANYBODY } from '../../../../src/net/rpc/status-queries.ts';
+import { Cluster, SMALL_SEGMENTS } from '../../../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../../../src/tools/cluster/command.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
+import type { Servers, Stats } from '../../../../src/tools/stress/target.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 import type { FaultyStore } from './faulty-store.ts';
 
 /**
  * Waits until all committed entries are archived, restores a cluster from the archive, and calls `check` on the new
- * cluster. `options` configures the new servers, and must not name an archive. Resolves with statistics for the report.
+ * cluster. Resolves with statistics for the report.
  * Rejects with WrongAnswer if data that the leader reported as archived cannot be restored.
  */
 export async function checkRestore(
   cluster: Cluster,
   store: FaultyStore,
-  options: ClusterOptions,
   check: (restored: Servers) => Promise<void>,
 ): Promise<Stats> {
   const before = await cluster.inEachShard(async () => {
@@ -30,8 +29,19 @@ export async function checkRestore(
   // remaining ones now. An object cannot be repaired if the scribes have dropped its data. But such an object precedes
   // the newest snapshot, so the restore does not need it.
   const { stdout, stderr } = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
+  const {
+    settings: { archive: _archive, maxLocalBytes: _maxLocalBytes, ...settings } = {},
+    ...options
+  } = cluster.options;
   const restored = await Cluster.create({
     ...options,
+    settings: { ...SMALL_SEGMENTS, ...settings },
+    machine: options.machine!,
+    shape: 'separate',
+    relayed: false,
+    tls: false,
+    hasAdminPorts: false,
+    lazyDisk: false,
     scribes: 1,
     workers: 1,
     restore: ['--from', store.url],
@@ -55,7 +65,7 @@ export async function checkRestore(
     .flatMap((status) => logsStats(status)?.storage ?? [])
     .map((storage) => storage.coldBytes ?? 0);
   return {
-    'archive: objects harmed for good': damaged, // do not rename this key: stored reports use it
+    'archive: objects harmed for good': damaged,
     'archive: repaired by the leader': repaired,
     'archive: repaired by `archive verify`': store.counts.repaired - repaired,
     ...(coldBytes.length > 0 && { 'archive: bytes of cold records in the end': sum(coldBytes) }),

@@ -6,19 +6,19 @@
  * log. group-checker.ts checks what the consumers observe.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ConsumerGroup } from '../../../apps/logs/client/consumer-group.ts';
-import type { Message } from '../../../apps/logs/client/message.ts';
-import type { NamedLog } from '../../../apps/logs/client/named-log.ts';
-import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
-import { parseDeadLetter } from '../../../apps/logs/format/dead-letter.ts';
-import { isScriptoriumError } from '../../../base/errors.ts';
-import { Client } from '../../../node/client/client.ts';
-import { WrongAnswer } from '../answers.ts';
-import { Clients } from '../clients.ts';
-import type { Random } from '../random.ts';
-import type { Caller } from '../store-access.ts';
-import { callerOf, clientOptionsOf, type Servers, type Stats } from '../target.ts';
-import type { Workload, WorkloadContext } from '../workload.ts';
+import type { ConsumerGroup } from '../../../../src/apps/logs/client/consumer-group.ts';
+import type { Message } from '../../../../src/apps/logs/client/message.ts';
+import type { NamedLog } from '../../../../src/apps/logs/client/named-log.ts';
+import { NamedLogs } from '../../../../src/apps/logs/client/named-logs.ts';
+import { parseDeadLetter } from '../../../../src/apps/logs/format/dead-letter.ts';
+import { isScriptoriumError } from '../../../../src/base/errors.ts';
+import { Client } from '../../../../src/node/client/client.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
+import { Clients } from '../../../../src/tools/stress/clients.ts';
+import type { Random } from '../../../../src/tools/stress/random.ts';
+import type { Caller } from '../../../../src/tools/stress/store-access.ts';
+import { callerOf, clientOptionsOf, type Servers, type Stats } from '../../../../src/tools/stress/target.ts';
+import type { Workload, WorkloadContext } from '../../../../src/tools/stress/workload.ts';
 import { GroupChecker } from './group-checker.ts';
 import { messageOf } from './messages.ts';
 

@@ -8,14 +8,14 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durable-streams/client';
-import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
-import { sum } from '../../../base/statistics.ts';
-import { Client } from '../../../node/client/client.ts';
-import { WrongAnswer } from '../answers.ts';
-import { Clients } from '../clients.ts';
-import type { Random } from '../random.ts';
-import type { Servers, Stats } from '../target.ts';
-import type { Workload, WorkloadContext } from '../workload.ts';
+import { NamedLogs } from '../../../../src/apps/logs/client/named-logs.ts';
+import { sum } from '../../../../src/base/statistics.ts';
+import { Client } from '../../../../src/node/client/client.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
+import { Clients } from '../../../../src/tools/stress/clients.ts';
+import type { Random } from '../../../../src/tools/stress/random.ts';
+import type { Servers, Stats } from '../../../../src/tools/stress/target.ts';
+import type { Workload, WorkloadContext } from '../../../../src/tools/stress/workload.ts';
 import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamChecker } from './stream-checker.ts';
 

@@ -14,16 +14,16 @@ import {
 } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Semaphore } from '../../../base/concurrency.ts';
-import { formatCounted } from '../../../base/format.ts';
-import { sum } from '../../../base/statistics.ts';
-import { Archive } from '../../../ops/archive/archive.ts';
-import { FOLDERS, parseSegmentKey } from '../../../ops/archive/format/names.ts';
-import { prune } from '../../../ops/archive/prune.ts';
-import { openStore } from '../../../ops/archive/store/open.ts';
-import { UNFINISHED } from '../../../ops/archive/store/store.ts';
-import { until } from '../../cluster/until.ts';
-import type { Random } from '../random.ts';
+import { Semaphore } from '../../../../src/base/concurrency.ts';
+import { formatCounted } from '../../../../src/base/format.ts';
+import { sum } from '../../../../src/base/statistics.ts';
+import { Archive } from '../../../../src/ops/archive/archive.ts';
+import { FOLDERS, parseSegmentKey } from '../../../../src/ops/archive/format/names.ts';
+import { prune } from '../../../../src/ops/archive/prune.ts';
+import { openStore } from '../../../../src/ops/archive/store/open.ts';
+import { UNFINISHED } from '../../../../src/ops/archive/store/store.ts';
+import { until } from '../../../../src/tools/cluster/until.ts';
+import type { Random } from '../../../../src/tools/stress/random.ts';
 
 /** The kinds of damage to an object. Each function returns the object's new bytes, or null to delete the object. */
 const STORE_FAULTS = {

@@ -6,11 +6,11 @@
  * until the disk is full. So the archive is on only during its own faults, which end each round, and for the restore.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Access } from '../../../net/security.ts';
-import { archiveStats } from '../../../ops/archive/service/status.ts';
-import { findLeader } from '../../../ops/operator/control/members.ts';
-import type { Cluster } from '../../cluster/cluster.ts';
-import { command } from '../faults.ts';
+import type { Access } from '../../../../src/net/security.ts';
+import { archiveStats } from '../../../../src/ops/archive/service/status.ts';
+import { findLeader } from '../../../../src/ops/operator/control/members.ts';
+import type { Cluster } from '../../../../src/tools/cluster/cluster.ts';
+import { command } from '../../../../src/tools/stress/faults.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 import type { FaultyStore } from './faulty-store.ts';
 

@@ -6,8 +6,8 @@
  * not known in advance. The first reader to reach a position establishes which message is there. That message must be
  * the next one in its producer's sequence, and every later reader must find the same message there.
  */
-import { sum } from '../../../base/statistics.ts';
-import { WrongAnswer } from '../answers.ts';
+import { sum } from '../../../../src/base/statistics.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
 import { type Message, messageOf } from './messages.ts';
 
 /** A reader's place in the stream: the checker's position, and the server's opaque offset for that position. */

@@ -9,7 +9,7 @@
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import tls from 'node:tls';
-import { preloadInShards } from './shard-preload.ts';
+import { preloadInShards } from '../../../../src/tools/cluster/shard-preload.ts';
 
 /** Nothing can listen on port 0, so a connection to it fails. */
 const NO_PORT = 0;

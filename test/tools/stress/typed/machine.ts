@@ -3,7 +3,7 @@
  * every fired timer, and writes each to a named log. It deliberately does not guard against duplicates, so that the
  * checker (checker.ts) can see whether anything ran twice or never.
  */
-import type * as Library from '../../../machine.ts';
+import type * as Library from '../../../../src/machine.ts';
 import { EVENTS, type Happening, type LoggedEvent } from './events.ts';
 
 interface State {

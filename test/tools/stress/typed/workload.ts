@@ -4,15 +4,15 @@
  * subscribe to the count of events. checker.ts checks what they all observe.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
-import { isRefusal, type MachineClient, machineClient } from '../../../machine.ts';
-import { Client } from '../../../node/client/client.ts';
-import { WrongAnswer } from '../answers.ts';
-import { Clients } from '../clients.ts';
-import type { Random } from '../random.ts';
-import type { Caller } from '../store-access.ts';
-import { callerOf, clientOptionsOf, type Servers, type Stats } from '../target.ts';
-import type { Workload, WorkloadContext } from '../workload.ts';
+import { NamedLogs } from '../../../../src/apps/logs/client/named-logs.ts';
+import { isRefusal, type MachineClient, machineClient } from '../../../../src/machine.ts';
+import { Client } from '../../../../src/node/client/client.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
+import { Clients } from '../../../../src/tools/stress/clients.ts';
+import type { Random } from '../../../../src/tools/stress/random.ts';
+import type { Caller } from '../../../../src/tools/stress/store-access.ts';
+import { callerOf, clientOptionsOf, type Servers, type Stats } from '../../../../src/tools/stress/target.ts';
+import type { Workload, WorkloadContext } from '../../../../src/tools/stress/workload.ts';
 import { type Answer, TypedChecker } from './checker.ts';
 import { EVENTS } from './events.ts';
 import type { stressMachine } from './machine.ts';

@@ -1,9 +1,9 @@
 /** Helpers with which a stress run waits for the archive of its cluster to catch up. */
-import type { Index } from '../../../core/types.ts';
-import type { WorkerStatus } from '../../../net/status/status.ts';
-import { archiveStats } from '../../../ops/archive/service/status.ts';
-import type { Cluster } from '../../cluster/cluster.ts';
-import { until } from '../../cluster/until.ts';
+import type { Index } from '../../../../src/core/types.ts';
+import type { WorkerStatus } from '../../../../src/net/status/status.ts';
+import { archiveStats } from '../../../../src/ops/archive/service/status.ts';
+import type { Cluster } from '../../../../src/tools/cluster/cluster.ts';
+import { until } from '../../../../src/tools/cluster/until.ts';
 
 /** After damage, the archive may have to resume at a new snapshot, which gives way to the clients. */
 const STEP_MILLIS = 300_000;

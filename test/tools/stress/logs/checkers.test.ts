@@ -1,10 +1,10 @@
 /** Tests the checkers of the stream and consumer group workloads on hand-written valid and invalid histories. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
-import { GroupChecker } from '../../../src/tools/stress/logs/group-checker.ts';
-import { messageOf } from '../../../src/tools/stress/logs/messages.ts';
-import { START, StreamChecker } from '../../../src/tools/stress/logs/stream-checker.ts';
+import { WrongAnswer } from '../../../../src/tools/stress/answers.ts';
+import { GroupChecker } from './group-checker.ts';
+import { messageOf } from './messages.ts';
+import { START, StreamChecker } from './stream-checker.ts';
 
 const finds = (what: RegExp, run: () => unknown): void =>
   assert.throws(run, (error) => error instanceof WrongAnswer && what.test(error.message));
