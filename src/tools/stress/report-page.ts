@@ -1,16 +1,14 @@
 /**
- * Builds the HTML report of a stress run: the verdict, and throughput and latency over time with the faults shaded.
+ * Builds the report of a stress run: the verdict, and throughput and latency over time with the faults shaded.
  *
  * A gap is a period without an acknowledged write. `StressResult.faults` normally lists the injected faults. If a run
  * injects none, that list holds the longest gap of each phase, as a fault named `outage`.
  */
 
-import { join } from 'node:path';
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
-import { replaceFile } from '../../ops/operator/files/directories.ts';
 import { type Chart, type ChartEvent, formatClock } from '../../ops/web/browser/data.ts';
-import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
+import { type Page, type Table, timeAxis } from '../../ops/web/report-page.ts';
 import { explain, formatRecovery, formatSeconds, worstFirst } from './fault-costs.ts';
 import { conditionsOf, headlineOf } from './headline.ts';
 import type { StressResult } from './run.ts';
@@ -143,30 +141,17 @@ function historyTable({ faults, events }: StressResult): Table {
   };
 }
 
-/** Returns a row for each counter that is not zero. */
-export const statsRowsOf = ({ stats }: StressResult): string[][] =>
-  Object.entries(stats).flatMap(([what, count]) => (count === 0 ? [] : [[what, formatCount(count)]]));
-
-function statsTables(result: StressResult): Table[] {
-  const rows = statsRowsOf(result);
-  return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
-}
-
-/** Returns the JSON that is stored in `timeline.json` and in the page. There, the statistics are called `figures`. */
-function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
-  return { schema: STRESS_SCHEMA, seed, ...rest, figures: stats };
-}
-
-/** Returns the HTML of the report. It shows `command`, so that a reader can repeat the run. */
-function stressPage(result: StressResult, command: string, stored: object): string {
+/** Returns the report for the terminal and for the page. It shows `command`, so that a reader can repeat the run. */
+export function stressPage(result: StressResult, seed: number, command: string): Page {
+  const { stats, ...stored } = result;
   const { recorded, verdict, report, calls, roundTripMillis } = result;
   // Leave out the last, partial second, which would look like a drop in throughput.
   const whole = recorded.perSecond.slice(0, Math.max(1, Math.floor(recorded.seconds)));
   const x = timeAxis(whole.length);
   const parts = partsOf(result);
-  return pageOf({
+  return {
     title: `Stress test ${conditionsOf(result)}: ${verdict}`,
-    subtitle: result.drives.join('; '),
+    subtitle: `On ${result.drives.join('; ')}.`,
     ...headlineOf(result),
     code: [
       ...(report === '' ? [] : [{ title: `Why it is ${verdict}`, text: report }]),
@@ -197,26 +182,17 @@ function stressPage(result: StressResult, command: string, stored: object): stri
     tables: [
       costTable(result),
       historyTable(result),
-      ...statsTables(result),
+      {
+        title: 'What was tried',
+        head: ['what', 'count'],
+        rows: Object.entries(stats).flatMap(([what, count]) => (count === 0 ? [] : [[what, formatCount(count)]])),
+      },
       {
         title: 'Calls that failed',
         head: ['error', 'calls'],
         rows: Object.entries(recorded.errors).map(([code, count]) => [code, formatCount(count)]),
       },
     ],
-    report: stored,
-  });
-}
-
-/** Replaces `timeline.json` and `report.html` in `directory`. A crash leaves each file whole, either old or new. */
-export async function writeReport(
-  directory: string,
-  result: StressResult,
-  seed: number,
-  command: string,
-): Promise<void> {
-  const stored = storedReportOf(result, seed);
-  const page = stressPage(result, command, stored);
-  await replaceFile(join(directory, 'timeline.json'), `${JSON.stringify(stored)}\n`);
-  await replaceFile(join(directory, 'report.html'), page);
+    report: { schema: STRESS_SCHEMA, seed, ...stored, figures: stats },
+  };
 }

@@ -6,8 +6,6 @@ import { readFile } from 'node:fs/promises';
 import { join, posix, resolve } from 'node:path';
 import { formatCounted, formatShare, formatSpan, formatSpeed } from '../../../base/format.ts';
 import { random } from '../../../base/random.ts';
-import { replaceFile } from '../../../ops/operator/files/directories.ts';
-import { type Page, pageOf } from '../../../ops/web/report-page.ts';
 import {
   type BurnInProgress,
   checkBurnIn,
@@ -19,14 +17,12 @@ import { type PowerRun, parsePowerRun } from '../../../tools/drive/power-format.
 import { judge, newPowerRun, PowerTest } from '../../../tools/drive/power-test.ts';
 import { spaceIn } from '../../../tools/drive/records.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
-import { ReportSaver } from '../../../tools/stress/report-saver.ts';
-import { describeScreen, describeSentences } from '../../bench-table.ts';
 import { type Command, defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopOrHangUp, abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
 import { badOption, bytesIn, directoryPath, filePath, integer, SSH_DESTINATION, text } from '../../options/options.ts';
-import { print, printable, runProgress } from '../../output.ts';
+import { printable } from '../../output.ts';
 import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
-import { makeEmpty } from './stress.ts';
+import { Reporter } from './reporter.ts';
 
 const parent = 'stress';
 
@@ -43,29 +39,6 @@ const DEFAULT_PASSES = 10;
 const MAX_PASSES = 10_000;
 
 const newSeed = (): number => Math.floor(random() * 2 ** 32);
-
-/** Shows the progress of a run, and keeps its report up to date. */
-class Reporter {
-  readonly progress = runProgress();
-  readonly directory: string;
-  readonly saver = new ReportSaver((page: Page) => this.#write(page), this.progress.note);
-
-  constructor(directory: string) {
-    this.directory = resolve(directory);
-  }
-
-  async #write(page: Page): Promise<void> {
-    await replaceFile(join(this.directory, 'report.json'), `${JSON.stringify(page.report, null, 2)}\n`);
-    await replaceFile(join(this.directory, 'report.html'), pageOf(page));
-  }
-
-  async finish(page: Page): Promise<void> {
-    const isSaved = await this.saver.save(() => page);
-    this.progress.end();
-    const where = isSaved ? `Report: ${join(this.directory, 'report.html')}` : 'The report could not be saved.';
-    print(describeScreen(page, [describeSentences([...page.summary, page.subtitle]), where], 'The report'));
-  }
-}
 
 const percentIn = (size: string): number | undefined => Number(/^([1-9]\d?)%$/.exec(size)?.[1]) || undefined;
 
@@ -128,8 +101,8 @@ const burnIn = defineCommand({
     const passes = wanted ?? (seconds === null ? DEFAULT_PASSES : MAX_PASSES);
     const load = { sizeBytes, passes, seconds, maxStallSeconds, blockSize, queueDepth, compressibility };
     await checkBurnIn(dir, load);
-    const reporter = new Reporter(outDir ?? `burn-in-${newSeed()}`);
-    await makeEmpty(reporter.directory);
+    const reporter = new Reporter(outDir ?? `burn-in-${newSeed()}`, burnInPage);
+    await reporter.makeDirectory();
     outliveTerminal();
     const signal = abortOnStopSignal();
     reporter.progress.note(`results in ${reporter.directory}`);
@@ -138,10 +111,10 @@ const burnIn = defineCommand({
       note: reporter.progress.note,
       onProgress(progress, reportSoFar) {
         reporter.progress.update(lineOf(progress, passes));
-        reporter.saver.saveIfDue(() => burnInPage(reportSoFar()));
+        reporter.saver.saveIfDue(reportSoFar);
       },
     });
-    await reporter.finish(burnInPage(report));
+    await reporter.finish(report);
     return EXIT_CODES[report.verdict];
   },
 });
@@ -157,19 +130,19 @@ const hostOptions = {
   sshConfig: filePath({ description: 'Configuration file for `ssh`, to use instead of the default one.' }),
 };
 
-const powerPageIn = ({ directory }: Reporter, run: PowerRun): Page =>
-  powerPage(run, sh`scriptorium stress power-check ${directory}`);
+const powerReporter = (directory: string): Reporter<PowerRun> =>
+  new Reporter(directory, (run) => powerPage(run, sh`scriptorium stress power-check ${resolve(directory)}`));
 
 /** Waits for the host, verifies the run, prints the verdict, and returns the exit code. */
-async function concludePowerTest(run: PowerRun, reporter: Reporter, signal: AbortSignal): Promise<number> {
+async function concludePowerTest(run: PowerRun, reporter: Reporter<PowerRun>, signal: AbortSignal): Promise<number> {
   if (run.found?.records) reporter.progress.note('this run was verified before; its verdict is repeated');
   else {
     const test = new PowerTest(run); // with a new connection, because the writer's connection may be dead
     reporter.progress.note(`verifying ${formatCounted(run.acknowledged, 'record')} as soon as ${run.ssh.host} answers`);
     await test.verify(signal, (why) => reporter.progress.update(`waiting (Ctrl+C to check later): ${why}`));
-    if (await reporter.saver.save(() => powerPageIn(reporter, run))) await test.cleanUp();
+    if (await reporter.saver.save(() => run)) await test.cleanUp();
   }
-  await reporter.finish(powerPageIn(reporter, run));
+  await reporter.finish(run);
   return EXIT_CODES[judge(run).verdict];
 }
 
@@ -197,8 +170,8 @@ const powerCut = defineCommand({
     const seed = newSeed();
     const configuration = sshConfig === undefined ? null : resolve(sshConfig);
     const run = newPowerRun({ host, configuration, program }, { seed, parent: dir, blockSize, rate, seconds });
-    const reporter = new Reporter(outDir ?? `power-cut-${seed}`);
-    await makeEmpty(reporter.directory);
+    const reporter = powerReporter(outDir ?? `power-cut-${seed}`);
+    await reporter.makeDirectory();
     const signal = abortOnStopOrHangUp(); // a power test needs its operator
     const { progress } = reporter;
     progress.note(`results in ${reporter.directory}`);
@@ -213,9 +186,9 @@ const powerCut = defineCommand({
       progress.update(
         `${formatCounted(run.acknowledged, 'record')} acknowledged; ${Math.max(0, seconds - second)} s left`,
       );
-      reporter.saver.saveIfDue(() => powerPageIn(reporter, run));
+      reporter.saver.saveIfDue(() => run);
     });
-    await reporter.saver.save(() => powerPageIn(reporter, run));
+    await reporter.saver.save(() => run);
     return await concludePowerTest(run, reporter, signal);
   },
 });
@@ -231,7 +204,7 @@ const powerCheck = defineCommand({
     ...hostOptions,
   },
   async run({ results, ssh: host, dir, program, sshConfig }) {
-    const reporter = new Reporter(results!);
+    const reporter = powerReporter(results!);
     const file = join(reporter.directory, 'report.json');
     const stored = parsePowerRun(
       await readFile(file, 'utf8').catch((error: Error) =>

@@ -6,15 +6,12 @@
  * other running cluster. Faults are injected only into the first two. This file checks the options, opens the target
  * and writes the report. The faults and the checks are in src/tools/stress.
  */
-import { mkdir, readdir } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { resolve } from 'node:path';
 import { random } from '../../../base/random.ts';
 import { MAX_SHARDS } from '../../../core/limits.ts';
 import { compactLog } from '../../../net/rpc/snapshots.ts';
 import { takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
 import { formatClock } from '../../../ops/web/browser/data.ts';
-import { making } from '../../../storage/file-errors.ts';
 import { noLazyDisk } from '../../../tools/cluster/lazy-disk.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { withOutcome } from '../../../tools/fleet/host.ts';
@@ -32,28 +29,26 @@ import {
 } from '../../../tools/stress/faults.ts';
 import { FLEET_FAULTS } from '../../../tools/stress/fleet/faults.ts';
 import { healFleet, smallestDiskOf, stressFleet } from '../../../tools/stress/fleet/fleet-target.ts';
-import { headlineOf } from '../../../tools/stress/headline.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
 import type { RecordOptions } from '../../../tools/stress/records/plan.ts';
 import { openRecords } from '../../../tools/stress/records/workload.ts';
-import { statsRowsOf, writeReport } from '../../../tools/stress/report-page.ts';
-import { ReportSaver } from '../../../tools/stress/report-saver.ts';
+import { stressPage } from '../../../tools/stress/report-page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import { openPacedStore, openStore } from '../../../tools/stress/store-workload.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
 import type { OpenWorkload } from '../../../tools/stress/workload.ts';
-import { describeHeadline, describeSentences, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal, outliveTerminal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import { badOption, choices, directoryPath, integer, type Settings, toggle } from '../../options/options.ts';
 import { dashed } from '../../options/settings.ts';
 import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
-import { formatTable, note, print, runProgress } from '../../output.ts';
+import { note, print } from '../../output.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
+import { Reporter } from './reporter.ts';
 import { ownDiskOf, recordFlagsOf, recordOptions, recordOptionsOf } from './stress-load.ts';
 
 const PRESET_NAMES = Object.keys(PRESETS) as Preset[];
@@ -110,23 +105,8 @@ const WITHOUT_RECORDS =
   'The load of records does not run on this cluster, since its workers would have to be restarted. So this run checks ' +
   'answers, but does not stress the disks. Run `bench` beside it for that.';
 
-/** Creates `directory` if it is missing. Rejects with NOT_EMPTY if it holds files. */
-export async function makeEmpty(directory: string): Promise<void> {
-  await making(directory, mkdir(directory, { recursive: true }));
-  if ((await readdir(directory)).length > 0)
-    throw new ScriptoriumError('NOT_EMPTY', `${directory} is not empty; choose another directory with --out-dir`);
-}
-
 const describeFault = (fault: FaultRecord): string =>
   `${formatClock(fault.startSeconds)}  ${fault.name}: ${fault.description}\n       ${describeCost(fault)}`;
-
-const describeResult = (result: StressResult, directory: string): string =>
-  paragraphs([
-    describeHeadline(headlineOf(result)),
-    result.report,
-    formatTable(statsRowsOf(result)),
-    describeSentences([...result.drives.map((drive) => `On ${drive}.`), `See ${join(directory, 'report.html')}`]),
-  ]);
 
 /**
  * Returns the faults that `--faults` names, an empty list if the flag is absent, or null for `--faults none`. A preset stands
@@ -279,11 +259,6 @@ export const stress = defineCommand({
     if (fleet !== null) await healFleet(fleet);
     const disk = isClusterGiven(settings) ? null : await ownDiskOf(settings);
     const records = isLoaded ? recordOptionsOf(settings, seed, disk ?? (await smallestDiskOf(fleet!))) : null;
-    const directory = resolve(outDir ?? `stress-${seed}`);
-    await makeEmpty(directory);
-    note(`seed ${seed}; results in ${directory}${disk === null ? '' : `; the cluster's data is in ${disk.path}`}`);
-    const signal = abortOnStopSignal();
-    outliveTerminal();
     // The command line that repeats this run, for the report.
     const again = [
       `scriptorium stress --seed ${seed}`,
@@ -302,8 +277,13 @@ export const stress = defineCommand({
       ...(settings.embedded ? ['--embedded'] : []),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');
-    const progress = runProgress();
-    const save = (result: StressResult): Promise<void> => writeReport(directory, result, seed, again);
+    const toPage = (result: StressResult) => stressPage(result, seed, again);
+    const reporter = new Reporter(outDir ?? `stress-${seed}`, toPage, 'timeline.json');
+    const { directory, progress, saver } = reporter;
+    await reporter.makeDirectory();
+    note(`seed ${seed}; results in ${directory}${disk === null ? '' : `; the cluster's data is in ${disk.path}`}`);
+    const signal = abortOnStopSignal();
+    outliveTerminal();
     const result = await runStress(await openTarget(settings, { fleet, seed, directory }, machine, records), {
       seconds,
       seed,
@@ -317,17 +297,11 @@ export const stress = defineCommand({
         progress.end();
         print(describeFault(fault));
       },
-      saver: new ReportSaver(save, progress.note),
+      saver,
     }).finally(progress.end);
-    try {
-      await save(result);
-    } catch (error) {
-      // The exit code of a broken guarantee matters more than that of a full disk.
-      if (result.verdict !== 'invalid') throw error;
-      note(`the report was not updated: ${(error as Error).message}`);
-    } finally {
-      print(`\n${describeResult(result, directory)}\n${result.verdict}`);
-    }
-    return EXIT_CODES[result.verdict];
+    const isSaved = await reporter.finish(result);
+    print(result.verdict);
+    // The exit code of a broken guarantee matters more than that of a full disk.
+    return isSaved || result.verdict === 'invalid' ? EXIT_CODES[result.verdict] : EXIT.failed;
   },
 });
