@@ -33,11 +33,21 @@ function verdictTile({ verdict, report, isFinished }: StressResult, hasDoubts: b
 }
 
 function loadTile(result: StressResult): Tile {
+  const { recordBytes, underFaults } = result;
   const { throughput, seconds } = result.recorded;
   const rate = formatCount(throughput || 0);
   const when = `over ${formatSpan(1000 * seconds)} ${conditionsOf(result)}`;
-  if (result.recordBytes === null) return { label: 'Load', value: `${rate} calls/s`, note: `the mean ${when}` };
-  return { label: 'Load', value: formatSpeed(result.recordBytes / seconds || 0), note: `${rate} records/s ${when}` };
+  if (recordBytes === null) return { label: 'Load', value: `${rate} calls/s`, note: `the mean ${when}` };
+  const whole = formatSpeed(recordBytes / seconds || 0);
+  // A run that has failed during a fault can have its last call before the end of that fault.
+  if (underFaults.seconds === 0 || underFaults.seconds >= seconds)
+    return { label: 'Load', value: whole, note: `${rate} records/s ${when}` };
+  const between = formatSpeed((recordBytes - underFaults.recordBytes) / (seconds - underFaults.seconds));
+  return {
+    label: 'Load',
+    value: `${between} between faults`,
+    note: `the mean ${when} was ${whole}, or ${rate} records/s`,
+  };
 }
 
 function latencyTile({ recorded }: StressResult): Tile {

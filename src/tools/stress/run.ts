@@ -90,6 +90,7 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   /** The rate before the first fault, in the unit of `recorded.throughput`. 0 if it was not measured. */
   readonly usualRate: number;
   readonly recordBytes: Timeline['recordBytes'];
+  readonly underFaults: Readonly<Timeline['underFaults']>;
   readonly recorded: Recorded;
 }
 
@@ -185,7 +186,7 @@ class Stress {
 
   #result(isFinished: boolean): StressResult {
     const isOpen = !isFinished && this.#verdict === 'valid';
-    const { calls, gaps, recordBytes } = this.#timeline;
+    const { calls, gaps, recordBytes, underFaults } = this.#timeline;
     const { fullScribes, diskWarnings } = this.#hosts;
     return {
       verdict: isOpen ? 'unknown' : this.#verdict,
@@ -210,6 +211,7 @@ class Stress {
       gaps,
       usualRate: this.#usualRate,
       recordBytes,
+      underFaults,
       recorded: this.#timeline.recorded(isFinished),
       ...this.#hosts.found,
     };
@@ -348,7 +350,7 @@ class Stress {
     timeline.forgetGap();
     const closePhase = timeline.openPhase();
     const startSeconds = timeline.seconds;
-    const description = await faults.inject(name, this.#faults);
+    const description = await timeline.underFault(() => faults.inject(name, this.#faults));
     const endSeconds = timeline.seconds;
     const recovery = await this.#recover(faults);
     const times = { startSeconds, endSeconds, recoveredSeconds: timeline.seconds };

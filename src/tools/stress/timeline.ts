@@ -97,6 +97,8 @@ export class Timeline {
   readonly calls: CallCounts = { acknowledgedWrites: 0, answeredReads: 0, unknown: 0, notExecuted: 0 };
   /** The size of all acknowledged records. Null in a run without the record load. */
   recordBytes: number | null;
+  /** The parts of the run's time and of `recordBytes` during which a fault was in force. Recoveries are not among them. */
+  readonly underFaults = { seconds: 0, recordBytes: 0 };
   /** Each outage, from the last acknowledged write to the next, in seconds since the run began. None overlap. */
   readonly gaps: { readonly from: number; readonly to: number }[] = [];
   /** The shards in which a call has failed with HALTED, and no write has been acknowledged since. */
@@ -140,6 +142,17 @@ export class Timeline {
     }
     this.#lastWriteMillis.set(shard, Math.max(endMillis, lastWriteMillis ?? 0));
   };
+
+  /** Runs `fault`, and adds its time and the records that were acknowledged meanwhile to `underFaults`. */
+  async underFault<T>(fault: () => Promise<T>): Promise<T> {
+    const { seconds, recordBytes } = this;
+    try {
+      return await fault();
+    } finally {
+      this.underFaults.seconds += this.seconds - seconds;
+      this.underFaults.recordBytes += (this.recordBytes ?? 0) - (recordBytes ?? 0);
+    }
+  }
 
   /** Begins a phase. The returned function ends it. Its gap is the longest that ended since the previous phase. */
   openPhase(): () => Cost {

@@ -122,3 +122,28 @@ test('large histories and server logs move aside, and small ones stay', async ()
   await trimServerLogs(directory);
   assert.deepEqual(['logs/a.log', 'logs/a.log.1', 'logs/b.log'].map(sizeOf), [0, 2 ** 23, 1]);
 });
+
+test('the load between faults leaves out the time and the records of the faults', async () => {
+  const timeline = new Timeline(true);
+  const append = (mebibytes: number): void => {
+    const times = { startMillis: performance.now(), endMillis: performance.now() };
+    const outcome = { kind: 'answered', result: null } as const;
+    timeline.observe({ isWrite: true, ...times, outcome, records: 1, bytes: mebibytes * 2 ** 20 });
+  };
+  append(200);
+  await timeline.underFault(async () => append(100));
+  append(400);
+  const { tiles } = headlineOf({
+    verdict: 'valid',
+    report: '',
+    noise: [],
+    faults: [pauseWith(3.1, {})],
+    doubts: [],
+    missedFaults: [],
+    unfinishedFault: null,
+    recordBytes: timeline.recordBytes,
+    underFaults: { ...timeline.underFaults, seconds: 4 },
+    recorded: { ...recorded, seconds: 10 },
+  } as never);
+  assert.match(`${tiles[1]!.value}: ${tiles[1]!.note}`, /^100 MiB\/s between faults: .* was 70 MiB\/s/);
+});

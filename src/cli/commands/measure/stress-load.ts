@@ -10,7 +10,8 @@ import { meanAppendBytesOf, neededBytesPerScribe, type RecordOptions } from '../
 import { badOption, integer, integers, type Settings } from '../../options/options.ts';
 import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
 
-const DEFAULT_BLOCK_SIZES = [256, 65_536];
+/** Each append has a fixed cost in the client and in every server. Without the largest size, that cost limits the MiB/s. */
+const DEFAULT_BLOCK_SIZES = [256, 65_536, 1_048_576];
 const DEFAULT_QUEUE_DEPTH = 256;
 /** The client holds up to two copies of each append in flight. */
 const MAX_QUEUED_BYTES = 1024 ** 3;
@@ -20,7 +21,7 @@ const SHARES = 5;
 export const recordOptions = {
   rate: integer({
     ...RATE,
-    description: 'Records per second, of all sizes together; by default half of the maximum, which is measured first.',
+    description: 'Records per second, of all sizes together; by default 75 % of the maximum, which is measured first.',
   }),
   blockSize: integers({
     ...BLOCK_SIZE,

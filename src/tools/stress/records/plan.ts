@@ -4,7 +4,7 @@ import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 
 export interface RecordOptions {
   readonly seed: number;
-  /** Records per second, in all shards and of all sizes together. Null for half of the measured maximum. */
+  /** Records per second, in all shards and of all sizes together. Null for a share of the measured maximum. */
   readonly rate: number | null;
   /** The sizes of the records in bytes. The appends take these sizes in turn. */
   readonly blockSizes: readonly number[];

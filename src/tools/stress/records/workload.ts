@@ -50,8 +50,8 @@ const LIFETIMES = ['short-lived', 'long-lived', 'permanent'] as const;
 const SHORT_LIVED_BYTES = 256 * 1024;
 /** The servers have just started, and their compilers need most of this warm-up. It ends earlier at a steady rate. */
 const MEASUREMENT = { warmupSeconds: 10, seconds: 4 };
-/** Without a given rate, the load runs at this share of the measured maximum. */
-const SHARE_OF_MAXIMUM = 0.5;
+/** Without a given rate, the load runs at this share of the measured maximum. The rest is for catching up after a fault. */
+const SHARE_OF_MAXIMUM = 0.75;
 /** The pause between two rounds of a verifier or a reader. */
 const REST_MILLIS = 500;
 const POLL_MILLIS = 50;
@@ -205,7 +205,7 @@ class RecordWorkload implements Workload {
       share > NOTABLE_SHARE &&
         `${Math.round(100 * share)} % of the planned records were never sent, mostly because the ${slowest} fell behind. That can also delay “rate back”.`,
       this.#rate < SHARE_OF_MAXIMUM * (this.#maximumRate ?? 0) &&
-        'The free disk space kept the load below half of the maximum.',
+        `The free disk space kept the load below ${100 * SHARE_OF_MAXIMUM} % of the maximum.`,
     ].filter((doubt) => doubt !== false);
   }
 

@@ -29,10 +29,8 @@ export async function checkRestore(
   // remaining ones now. An object cannot be repaired if the scribes have dropped its data. But such an object precedes
   // the newest snapshot, so the restore does not need it.
   const { stdout, stderr } = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
-  const {
-    settings: { archive: _archive, maxLocalBytes: _maxLocalBytes, ...settings } = {},
-    ...options
-  } = cluster.options;
+  const { settings: { archive: _archive, maxLocalBytes: _maxLocalBytes, ...settings } = {}, ...options } =
+    cluster.options;
   const restored = await Cluster.create({
     ...options,
     settings: { ...SMALL_SEGMENTS, ...settings },
