@@ -62,7 +62,7 @@ export function describeHeadline({ warnings, tiles, limit }: Headline): string {
  * counted, and then the blank lines go. The first doubt and all results are always shown.
  * `flag` is the option that shows all doubts.
  */
-export function describeScreen(headline: Headline, below: readonly string[], flag: string): string {
+function describeScreen(headline: Headline, below: readonly string[], flag: string): string {
   for (let shown = headline.warnings.length; ; shown -= 1) {
     const hidden = headline.warnings.length - shown;
     const more = hidden === 0 ? [] : [`${flag} shows ${formatCounted(hidden, 'more doubt')}.`];
