@@ -34,12 +34,12 @@ type Call = () => Promise<unknown>;
 /** What a row of a table needs from one load. */
 type Figures = Pick<Recorded, 'throughput' | 'errors'> & { readonly latencyMicros: Record<'p50' | 'p99', number> };
 
-function runBench(load: string): BenchRun {
+function runBench(load: string, program = [PROGRAM, 'bench']): BenchRun {
   const directory = mkdtempSync(join(tmpdir(), 'scriptorium-readme-'));
   const file = join(directory, 'run.json');
   const flags = `${load} --seconds ${seconds} --warmup-seconds ${warmupSeconds}`;
   try {
-    execFileSync(process.execPath, [PROGRAM, 'bench', ...flags.split(' '), '--out', file], { stdio: ['ignore', 2, 2] });
+    execFileSync(process.execPath, [...program, ...flags.split(' '), '--out', file], { stdio: ['ignore', 2, 2] });
     return JSON.parse(readFileSync(file, 'utf8'));
   } finally {
     rmSync(directory, { recursive: true });
@@ -122,7 +122,10 @@ function row(name: string, detail: string, [one, many]: readonly Figures[], rate
   return [name, detail, millis(one.latencyMicros.p50), rate(many.throughput), millis(many.latencyMicros.p99)];
 }
 
-const { steps, others } = runBench(`--mode client --against etcd,redis --queue-depth 1,${MANY}`);
+const { steps, others } = runBench(`--mode client --queue-depth 1,${MANY}`, [
+  fileURLToPath(new URL('against.js', import.meta.url)),
+  'etcd,redis',
+]);
 const ours = steps.map(({ result }) => result);
 const theirs = (store: RegExp) => others.filter(({ load }) => store.test(load.mode)).map(({ result }) => result);
 const replicated = [

@@ -11,6 +11,7 @@ import { ROOT } from './steps.mjs';
 /** The name of each program in bench/, and what it measures. */
 const BENCHMARKS = [
   ['readme', 'the table of README.md'],
+  ['against', 'the loads of `scriptorium bench`, repeated on etcd, Redis or an embedded database'],
   ['failover', 'how long writes stop when the leader is killed or frozen'],
   ['tls', 'what TLS costs of the throughput'],
   ['archive', 'what an archive costs of the throughput'],

@@ -5,8 +5,9 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
 import { mountMemory } from '../harness/mount.ts';
+import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
 import { madeUpRun } from '../tools/bench/made-up-run.ts';
@@ -64,8 +65,32 @@ test('bench measures nodes with TLS, and reads all writes back from them', async
   assert.match(stdout, /through nodes with TLS/);
 });
 
-test('bench compares uWebSockets.js with the default transport', { skip: UWS_DOES_NOT_LOAD }, async () => {
-  assert.match(await shortRun('--against', 'uws', '--scribe-count', '1'), /^queue depth 4: the rate is \S+ × uws$/m);
+test('a checkout compares uWebSockets.js with the default transport', { skip: UWS_DOES_NOT_LOAD }, async () => {
+  const flags = `--queue-depth 4 --seconds 1 --warmup-seconds 0 --allow-buffered --scribe-count 1 --base-port ${await reservePortBlock()}`;
+  const { stdout } = await runCommand(
+    process.execPath,
+    join(ROOT, 'dist/bench/against.js'),
+    'uws',
+    ...flags.split(' '),
+  );
+  assert.match(stdout, /^queue depth 4: the rate is \S+ × uws$/m);
+});
+
+test('bench without options measures three layers, and `bench show` prints the same again', async () => {
+  const out = join(temporaryDirectory(), 'run.json');
+  const stdout = await succeed(
+    'bench',
+    '--seconds',
+    '6',
+    '--allow-buffered',
+    '--out',
+    out,
+    '--base-port',
+    `${await reservePortBlock()}`,
+  );
+  for (const layer of ['Disk alone', 'Journal', 'Replicated log'])
+    assert.match(stdout, new RegExp(`^${layer} +\\d.* [mµ]?s +[1-9][\\d,]* +\\d.*B/s$`, 'm'));
+  assert.equal(await succeed('bench', 'show', out), stdout);
 });
 
 // `bench compare` prints a table, and exits with a code that a CI build can act on.

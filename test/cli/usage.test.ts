@@ -195,11 +195,6 @@ describe('usage', () => {
     ],
     ['a compressibility above 100', ['bench', '--compressibility', '101'], /^--compressibility: .*101.* 0 to 100/],
     [
-      'an unknown store to compare against',
-      ['bench', '--against', 'redis,mongo'],
-      /^--against: "mongo" is not one of etcd, redis, lmdb, sqlite, level, uws$/,
-    ],
-    [
       'a tuning target with an unknown percentile',
       ['tune', '--target', 'p98<2ms'],
       /^--target: "p98<2ms" is not max-throughput, or p50, p90, p99 or p99\.9 with a time, like p99<2ms$/,

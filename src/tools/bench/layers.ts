@@ -48,7 +48,7 @@ export async function measureLayers(options: LayersOptions): Promise<BenchRun> {
   const { directory, seconds, signal } = options;
   const measure = async (layer: Layer): Promise<BenchRun> => {
     const subject = await options.open(layer);
-    const given = { ...options, workload: layer, others: [], reader: false };
+    const given = { ...options, workload: layer, others: [] };
     return await runPlan(subject, planOf(layer, seconds), given).finally(() => subject.close());
   };
   options.progress('the disk alone');

@@ -12,7 +12,6 @@ import type { Recorded } from '../load/recorder.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import { type Reading, type Utilization, utilizationBetween } from '../load/utilization.ts';
 import { type Limit, limitOf } from './limit.ts';
-import type { ReaderStats } from './reader.ts';
 import { type SystemSample, startSampler } from './system-samples.ts';
 
 export type WorkloadName =
@@ -49,8 +48,6 @@ export interface BenchReport {
   readonly samples: readonly SystemSample[];
   /** Events that the scribes recorded, such as elections. `seconds` counts from the start of the measurement. */
   readonly events: readonly { readonly seconds: number; readonly text: string }[];
-  /** How long writes took to reach a program that follows the log. Absent if that was not measured. */
-  readonly reader?: ReaderStats;
   /** CPU seconds of all processes per million entries; null for remote servers or if nothing was acknowledged. */
   readonly cpuSecondsPerMillion: number | null;
   /** The resources that the load generator, the leader and each scribe used. */
@@ -82,12 +79,11 @@ export async function measureTarget<Answer>(
   using sampler = startSampler(system.pids);
   const result = await runLoad(target, {
     ...options,
-    onStart: (recorder) => {
+    onStart: (_recorder) => {
       readings.push(system.readings());
       cpu -= totalCpuSeconds(system.pids);
       startMillis = performance.now();
       sampler.take(); // discards the sample that covers the warm-up
-      options.onStart?.(recorder);
     },
     onEnd: () => {
       readings.push(system.readings());

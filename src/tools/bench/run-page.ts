@@ -74,10 +74,7 @@ function latencyByPercentile(steps: readonly BenchReport[], hardware: Hardware):
       names: PERCENTILES.map((key) => key.replace('p999', 'p99.9')),
     },
     series: [
-      ...featuredOf(steps).flatMap((step) => {
-        const name = nameOf(step, steps);
-        return [...line(name, step.result.latencyMicros), ...line(`${name}, to a reader`, step.reader?.latencyMicros)];
-      }),
+      ...featuredOf(steps).flatMap((step) => line(nameOf(step, steps), step.result.latencyMicros)),
       ...line('idle disk, queue depth 1, 4 KiB', {
         p50: quorumDisk(hardware, 'p50Micros') ?? 0,
         p99: quorumDisk(hardware, 'p99Micros') ?? 0,

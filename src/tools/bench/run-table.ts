@@ -75,7 +75,6 @@ function fixedRows(run: BenchRun, step: BenchReport): string[][] {
   const cells = (it: BenchReport): string[] => resultCells(it, it.load.rate === null ? '' : depthOf(it));
   return [
     [callersOf(step.load), ...cells(step)],
-    ...(step.reader ? [['  to a reader', '', '', '', '', ...latencyCells(step.reader.latencyMicros)]] : []),
     ...besideOf(step, run).map((other) => [`  ${other.load.mode}`, ...cells(other)]),
   ];
 }
@@ -88,9 +87,7 @@ export function resultsTable(run: BenchRun): Table {
   return {
     title: 'Results',
     note: [
-      ...(batch > 1
-        ? [`${batch}× is ${batch} entries per call. The rate counts entries; queue depth and samples, calls.`]
-        : []),
+      ...(batch > 1 ? [`${batch}× is ${batch} entries per call. Queue depth and samples count calls.`] : []),
       ...hiddenStallsOf(run),
     ].join(' '),
     head: [

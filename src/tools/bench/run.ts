@@ -25,7 +25,6 @@ import { isReading } from '../load/workload.ts';
 import type { MachineCosts } from '../machine/costs.ts';
 import { type Answer, answerOf } from './answer.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
-import { Reader } from './reader.ts';
 import {
   type BenchReport,
   callersOf,
@@ -81,8 +80,6 @@ export interface RunOptions {
   readonly compressibility: number;
   /** Other stores. Each load is repeated on each of them, right after it ran on the subject. */
   readonly others: readonly Subject[];
-  /** Whether to also measure how long writes take to reach a program that follows the subject's log. */
-  readonly reader: boolean;
   /** Prints a line that stays visible. */
   note(text: string): void;
   /** Shows a progress line, which replaces the previous one. */
@@ -147,7 +144,6 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   const hardware = await system.hardware();
   const lists = { answers: [], steps: [], others: [] };
   const run: BenchRun = { schema: RUN_SCHEMA, environment, hardware, ...lists, isComplete: false, readBack: null };
-  const reader = options.reader && subject.follow !== undefined ? new Reader(subject.follow) : null;
   const noise = new NoiseWatch(system);
   await noise.sample();
   const start = performance.now();
@@ -175,11 +171,9 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
       signal,
       onProgress,
     };
-    const target = reads ?? subject.target(given);
-    const onStart = (): void => reader?.start(performance.now());
-    const report = await measureTarget(system, reader?.watch(target, step) ?? target, { ...given, onStart });
+    const report = await measureTarget(system, reads ?? subject.target(given), given);
     if (step.seconds < 1) showProgress(report.result.throughput, failedCalls(report.result));
-    run.steps.push(reader === null ? report : { ...report, reader: await reader.finish(signal) });
+    run.steps.push(report);
     await noise.sample();
     run.noise = noise.found;
     if (report.result.acknowledged === 0 && faultsOf(report.result).length > 0) broken.abort();
@@ -194,8 +188,6 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
     await plan({ ...options, run, system, measure, begin, signal });
   } catch (error) {
     if (run.steps.length === 0 || !isScriptoriumError(error) || error.code !== 'ABORTED') throw error;
-  } finally {
-    await reader?.close();
   }
   // If calls have failed, the system may be down, so reading back may fail too. Return the report anyway in that case.
   const hasFaults = run.steps.some(({ result }) => faultsOf(result).length > 0);

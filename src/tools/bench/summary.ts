@@ -188,10 +188,14 @@ function answerTile(run: BenchRun, answer: Answer): Tile {
     value > 0 && (unit === 'writes/s' || unit === 'entries/s') && formatSpeed(value * blockSize),
     `block size ${formatSize(blockSize)}`,
     value > 0 && `queue depth ${depthOf(step)}`,
-    batch > 1 && kind === undefined && `${batch} per call`,
+    batch > 1 && kind !== 'within-p99' && `${batch} per call`,
   ];
   const note = (unit === 'µs' ? ofLatency : ofRate).filter(Boolean).join(', ');
-  return { label: labelOf(answer), value: value === 0 ? 'none' : formatIn(unit, value), note };
+  return {
+    label: kind === 'maximum' ? 'Maximum rate' : labelOf(answer),
+    value: value === 0 ? 'none' : formatIn(unit, value),
+    note,
+  };
 }
 
 function dropTile({ dropSecond }: NonNullable<BenchRun['sustained']>): Tile {
@@ -242,14 +246,6 @@ function lateCallsOf({ result, load }: BenchReport): string[] {
   const due = formatMicros(latencyMicros.p99);
   const made = formatMicros(serviceMicros.p99);
   return [`calls had to wait for others: p99 is ${due} from when they were due, ${made} from when made`];
-}
-
-/** Warns if some writes never reached the program that follows the log. */
-function unseenOf({ reader }: BenchReport): string[] {
-  if (reader === undefined || reader.unseen === 0) return [];
-  return [
-    `${formatCounted(reader.unseen, 'call')} did not reach the reader: ${reader.error ?? 'it was too far behind'}`,
-  ];
 }
 
 /** Warns if a load did not reach the rate that the user asked for. */
@@ -303,7 +299,7 @@ const aboutFixedLoads = (run: BenchRun, describe: (step: BenchReport) => string[
 /** Returns the reasons why the loads may not have measured what the user meant them to. */
 export const flawsOf = (run: BenchRun): string[] => [
   ...(run.machine ? refusalsOf(run.machine) : []),
-  ...aboutFixedLoads(run, (step) => [...shortfallOf(step), ...unseenOf(step)]),
+  ...aboutFixedLoads(run, shortfallOf),
   ...fewSamplesOf(run),
 ];
 

@@ -2,6 +2,7 @@
 import { ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { freeBytes } from '../../storage/device.ts';
+import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 
 /** The logs and snapshots of three scribes usually take less than two thirds of this. */
 const NEEDED_GIB = 3;
@@ -9,9 +10,9 @@ const NEEDED_GIB = 3;
 const RESERVE_BYTES = 768 * 2 ** 20;
 const CHECK_MILLIS = 100;
 
-/** Rejects with NO_SPACE if the disk of `directory` has too little free space for a benchmark. */
+/** Rejects with BAD_OPTION if `directory` cannot be written to, and with NO_SPACE if it has too little room for a benchmark. */
 export async function checkSpace(directory: string): Promise<void> {
-  // `free` is null if the directory cannot be examined. Go on then: creating the files will give a more precise error.
+  await using _ = await makeScratchDirectory(directory);
   const free = await freeBytes(directory);
   if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
   throw new ScriptoriumError(

@@ -48,9 +48,6 @@ export const ownReading = (): Reading => ({
  */
 export type Scan = (reader: number) => AsyncGenerator<number, void>;
 
-/** Yields each entry of a log, and waits for new ones until `signal` is aborted. */
-export type Follow = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
-
 export interface Calls {
   /** Number of entries in each call. */
   readonly batch: number;
@@ -66,8 +63,6 @@ export interface Subject {
   readonly system: MeasuredSystem;
   /** Returns the `Target` for the next load: the object through which the load generator makes its calls. */
   target(calls: Calls): Target<unknown>;
-  /** Reads entries as they are appended. Absent if the benchmark did not create the log. */
-  readonly follow?: Follow;
   /**
    * Checks that the acknowledged writes of all loads are stored. A subject that checks keys checks only those of the
    * last load. Null if the check is impossible or not requested.

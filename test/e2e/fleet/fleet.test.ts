@@ -21,7 +21,7 @@ import { rotation } from '../../harness/rotation.ts';
 import { applyPatches } from '../../sim/mutants/patched-core.ts';
 import { SERVER_MUTANTS } from '../../tools/stress/mutants.ts';
 import { NEEDS_NAMESPACES } from '../hosts/network.ts';
-import { guide, guideWithMachine, upkeep } from './guide.ts';
+import { guide, guideWithMachine, TUNED, upkeep } from './guide.ts';
 import type { Host } from './host.ts';
 import { Hosts, type HostsOptions } from './hosts.ts';
 import { CLUSTER, Operator, secondsSince } from './operator.ts';
@@ -164,9 +164,7 @@ async function fiveCommands(hosts: Hosts): Promise<void> {
   const page = operator.read('bench.html');
   for (const { name } of hosts.all) assert.ok(page.includes(name), `the report names ${name}`);
 
-  // These hosts share their processors, so `tune` may be unable to tell.
-  const tuned = await operator.start(`tune ${CLUSTER} --seconds 30 --p99 1s`).finished;
-  assert.match(tuned.stdout, /^(Confirmed|Cannot tell)/m);
+  assert.match((await operator.start(`tune ${CLUSTER} --seconds 30`).finished).stdout, TUNED);
 
   assert.match(await operator.run(`stress ${CLUSTER} ${POWER_LOSS}`), /^valid$/m);
 

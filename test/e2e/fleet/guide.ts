@@ -15,13 +15,16 @@ const [STEPS = '', OWN_MACHINE = ''] = readFileSync(join(ROOT, 'docs/guides/thre
   '## With your own state machine',
 );
 
-/** Runs the shell blocks of `text`. Each command must exit with 0, and the hosts must be unchanged afterwards. */
+/** These hosts share a few processors, so `tune` may be unable to tell. */
+export const TUNED = /^Verdict +. (Confirmed|Cannot tell)/m;
+
+/** Runs the shell blocks of `text`. Each command must succeed, and the hosts must be unchanged afterwards. */
 async function follow(text: string, hosts: Hosts, operator: Operator): Promise<void> {
   const added = Object.entries({
     'fleet up': `--ssh-config ${hosts.sshConfig}`,
     // These hosts share a few processors, and a search that finds no rate within its p99 fails.
     'bench --': '--seconds 12 --p99 1s',
-    tune: '--seconds 12 --p99 1s',
+    tune: '--seconds 12',
   });
   const lines = [...text.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block]) => block!.split('\n'));
   assert.match(lines.join(), /fleet up.*bench.*stress.*fleet down/);
@@ -29,9 +32,12 @@ async function follow(text: string, hosts: Hosts, operator: Operator): Promise<v
   try {
     for (const line of lines) {
       const command = /^scriptorium (.*)/.exec(line)?.[1] ?? assert.fail(`cannot run ${line}`);
-      await operator.run(
-        [command, ...added.flatMap(([start, flags]) => (command.startsWith(start) ? flags : []))].join(' '),
-      );
+      const whole = [
+        command.replace(/'p99<.*?'/, 'p99<1s'),
+        ...added.flatMap(([start, flags]) => (command.startsWith(start) ? flags : [])),
+      ].join(' ');
+      if (!command.startsWith('tune')) await operator.run(whole);
+      else assert.match((await operator.start(whole).finished).stdout, TUNED);
     }
   } finally {
     const filter = (path: string): boolean =>

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startEtcd } from '../../../src/tools/bench/subjects/etcd.ts';
+import { startEtcd } from '../../../bench/others/etcd.ts';
 import { missing } from '../../harness/missing.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 

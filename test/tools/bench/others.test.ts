@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
+import { Unavailable } from '../../../bench/others/store.ts';
+import { openOther } from '../../../bench/others/stores.ts';
 import { ratiosOf, resultsTable } from '../../../src/tools/bench/run-table.ts';
-import { openOther } from '../../../src/tools/bench/subjects/others.ts';
-import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { madeUpRun, madeUpStep } from './made-up-run.ts';
 

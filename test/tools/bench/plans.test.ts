@@ -162,7 +162,6 @@ test('a run ends with the first load that has only failures, and reports them', 
     workload: 'append',
     compressibility: 100,
     others: [],
-    reader: false,
   });
   assert.deepEqual([run.steps.length, run.isComplete], [1, false]);
   assert.match(describeRun(run), /Calls failed.*NO_SPACE/);

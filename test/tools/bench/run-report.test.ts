@@ -10,6 +10,7 @@ import { openPoints } from '../../../src/tools/bench/load-curves.ts';
 import { runPageOf } from '../../../src/tools/bench/run-page.ts';
 import { resultsTable, tablesOf } from '../../../src/tools/bench/run-table.ts';
 import { failureOf } from '../../../src/tools/bench/summary.ts';
+import { Recorder } from '../../../src/tools/load/recorder.ts';
 import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
 import { BUSY_HOSTS, madeUpRun, madeUpSearch } from './made-up-run.ts';
 
@@ -25,7 +26,7 @@ test('the report of a search has each result with its samples, and the limit onc
   const text = describeRun(search);
   assert.match(
     text,
-    /^Verdict +✓ No errors: \d+ writes acknowledged\nMaximum rate +60,000 writes\/s: 15 MiB\/s, block size 256 B/,
+    /^Verdict +✓ No errors: \d+ writes acknowledged\nMaximum rate +1,920,000 writes\/s: 469 MiB\/s, .*\n.* 32 per call/,
   );
   assert.match(text, /^maximum rate +4 KiB +1,024 +60,000 +234 /m);
   assert.match(text, /^p99 ≤ 50 ms +256 B +~95 +47,300 +12 +2\.00 ms +2\.00 ms +189,200$/m);
@@ -45,17 +46,17 @@ test('a report with many doubts begins with them, is not green, and fits one scr
 
 test('a search that found no rate fails, still has a maximum, and draws no dot within the goal', () => {
   assert.equal(failureOf(missed)?.value, '! No rate within a p99 of 50.0 ms');
-  assert.match(describeRun(missed), /^Maximum rate +60,000 writes\/s/m);
+  assert.match(describeRun(missed), /^Maximum rate +1,920,000 writes\/s/m);
   const dots = openPoints(missed, 'p99').filter(({ line }) => line.endsWith('256 B'));
   assert.ok(dots.length > 0 && dots.every(({ micros }) => micros > 50_000));
 });
 
 test('the maximum rate is never below the rate within the p99', async () => {
-  assert.match(describeRun(await madeUpSearch(() => 2, 20_000)), /^Maximum rate +47,300 writes\/s/m);
+  assert.match(describeRun(await madeUpSearch(() => 2, 20_000)), /^maximum rate +256 B +\S+ +47,300 /m);
 });
 
 test('a report explains a closed load that kept the p99 far above the rate that the search found', async () => {
-  assert.match(describeRun(await madeUpSearch(() => 2, 120_000)), /^! A fixed queue depth kept the p99/);
+  assert.match(describeRun(await madeUpSearch(() => 2, 120_000)), /A\sfixed\squeue\sdepth\skept\sthe\sp99/);
 });
 
 test('the details show the hardware, and compare only a like load with the disk', () => {
@@ -88,6 +89,18 @@ test('HdrHistogram reads every call from an interval log', () => {
     seconds.map((histogram) => [histogram?.tag, histogram?.totalCount]),
     [...Array(3).fill(['queue-depth-1', 100]), ...Array(3).fill(['queue-depth-512', 300])],
   );
+});
+
+test('an interval log has a call that stalled beyond the last whole second', () => {
+  const recorder = new Recorder(0);
+  recorder.acknowledge(1, 100, 100, 101);
+  recorder.end(1000);
+  recorder.acknowledge(1, 900, 900, 1900);
+  const reader = new HistogramLogReader(
+    intervalLogOf({ ...run, steps: [{ ...run.steps[0]!, result: recorder.finish() }] }),
+  );
+  const maxima = [1, 2].map(() => Math.round(reader.nextIntervalHistogram()!.maxValue / 1e4));
+  assert.deepEqual(maxima, [0, 100]);
 });
 
 test('a browser draws every series of every chart', NEEDS_BROWSER, (context) =>

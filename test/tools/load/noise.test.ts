@@ -81,7 +81,6 @@ test('bench of a running cluster warns of a busy host, at the start and in the r
         workload: 'synthetic',
         compressibility: 0,
         others: [],
-        reader: false,
         signal: context.signal,
         note: (text) => notes.push(text),
         progress() {},

@@ -19,7 +19,6 @@ import { isScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
 import { splitAddress } from '../../../net/address.ts';
-import { reservePortBlock } from '../../../net/free-ports.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
 import { making } from '../../../storage/file-errors.ts';
 import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
@@ -32,10 +31,8 @@ import { runPageOf } from '../../../tools/bench/run-page.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
 import { journalReadSubject, journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
-import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
 import type { Reads } from '../../../tools/bench/subjects/reads.ts';
 import { replicatedLogSubject } from '../../../tools/bench/subjects/replicated-log.ts';
-import { Unavailable } from '../../../tools/bench/subjects/store.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
 import { failureOf } from '../../../tools/bench/summary.ts';
 import {
@@ -65,7 +62,6 @@ import {
   filePath,
   integer,
   integers,
-  list,
   type Options,
   outputPath,
   type Settings,
@@ -91,9 +87,6 @@ export const basePort = integer({
 /** Converts a value of `--p99`, such as `5ms`, to microseconds. Returns undefined if the value is invalid. */
 const p99Of = (time = '50ms'): number | undefined => parseGoal(`p99<${time}`)?.belowMicros;
 
-/** The values of `--against`: other stores, and the same temporary cluster with uWebSockets.js. */
-const RIVALS = [...OTHERS, 'uws'];
-
 const MAX_BATCH = 10_000;
 
 const options = {
@@ -114,7 +107,7 @@ const options = {
       'journal: a DurableLog; get and scan: reads of 256 MiB in it, at random or in order; log: a ReplicatedLog on ' +
       'three nodes; append: commands that a state machine only counts; synthetic: entries that no state machine sees; ' +
       'set: commands to the key-value store; kv: SET through the Redis protocol; auto: the disk alone, journal and log, ' +
-      'or if a load is given `append`, or with --against `set`, or for a running cluster `synthetic`.',
+      'or if a load is given `append`, or for a running cluster `synthetic`.',
     defaultValue: 'auto',
     choices: ['auto', 'journal', 'get', 'scan', 'log', 'append', 'synthetic', 'set', 'kv'],
   }),
@@ -129,13 +122,6 @@ const options = {
   loadOn,
   allowLogGrowth,
   redis: address({ description: 'For --workload kv: the address of a running worker or Redis server to measure.' }),
-  against: list({
-    placeholder: 'store',
-    rule: `one of ${RIVALS.join(', ')}`,
-    test: (name) => RIVALS.includes(name),
-  })({
-    description: `Also measure these, for comparison: ${OTHERS.join(', ')}, or uws for this cluster with uWebSockets.js.`,
-  }),
   mode: choice({
     description:
       'nodes: applications that call startNode, with TLS; embedded: scribes, and a worker in this process; client: the ' +
@@ -175,7 +161,6 @@ const options = {
     maximum: 3600,
     unit: 'seconds',
   }),
-  reader: toggle({ description: 'Also measure how long a write takes to reach a reader that follows the log.' }),
   verify: choice({
     description:
       'Read all writes back at the end. auto: only after fixed loads; workloads other than kv also require a ' +
@@ -199,10 +184,10 @@ const options = {
   hlog: filePath({ description: 'Write a HdrHistogram log to this file, with a histogram per second.' }),
 };
 
-type BenchSettings = Settings<typeof options>;
+export type BenchSettings = Settings<typeof options>;
 
 const GROUPS = {
-  'What to measure:': ['dir', 'workload', ...Object.keys(machineOptions), 'shards', 'against', 'reader'],
+  'What to measure:': ['dir', 'workload', ...Object.keys(machineOptions), 'shards'],
   'The load:': ['p99', 'sustain', 'rate', 'queueDepth', 'batch', 'blockSize', 'compressibility', 'writePercent'],
   'Duration and checks:': ['seconds', 'warmupSeconds', 'verify'],
   'Settings of the engine:': [...ENGINE_SETTINGS, 'allowBuffered', 'transport'],
@@ -230,13 +215,9 @@ const engineOf = (settings: BenchSettings): EngineSettings =>
     ),
   ) as EngineSettings;
 
-/**
- * True if the run measures fixed loads: the user has chosen them, or an option needs them (`--against`,
- * `--reader`, a workload that reads).
- */
-const isFixed = ({ queueDepth, rate, against, reader, workload, sustain: minutes }: BenchSettings): boolean =>
-  minutes === undefined &&
-  (queueDepth.length > 0 || rate !== undefined || against.length > 0 || reader || isRead(workload));
+/** True if the run measures fixed loads: the user has chosen them, or the workload reads. */
+const isFixed = ({ queueDepth, rate, workload, sustain: minutes }: BenchSettings): boolean =>
+  minutes === undefined && (queueDepth.length > 0 || rate !== undefined || isRead(workload));
 
 const isRead = (workload: string): workload is Reads['workload'] => workload === 'get' || workload === 'scan';
 
@@ -270,8 +251,8 @@ function stepsOf(settings: BenchSettings): Step[] {
     Object.assign(defaults, { queueDepth: [LARGE.queueDepth], blockSize: [LARGE.blockSize] });
   else if (settings.workload === 'scan') Object.assign(defaults, { queueDepth: [1], batch: [MAX_BATCH] });
   else if (settings.workload === 'get' && rate === null) defaults.queueDepth = [1, 32];
-  else if (isFixed(settings) && rate === null) defaults.queueDepth.unshift(1);
-  else if (minutes === undefined && rate === null && Math.max(...settings.blockSize) <= 4096) defaults.batch.push(32);
+  else if (minutes === undefined && !isFixed(settings) && Math.max(...settings.blockSize) <= 4096)
+    defaults.batch.push(32);
   const all = (name: keyof typeof defaults): number[] => [
     ...new Set(settings[name].length > 0 ? settings[name] : defaults[name]),
   ];
@@ -296,19 +277,15 @@ function planOf(settings: BenchSettings): Plan {
 
 const namesCluster = (settings: BenchSettings): boolean => isClusterGiven(settings) || settings.workers.length > 0;
 
-/**
- * Resolves `--workload auto`. With `--against`, the workload is `set`, because a comparison is fair only if every store
- * keeps the data. A running cluster gets `synthetic`, which works with any state machine.
- */
+/** Resolves `--workload auto`. A running cluster gets `synthetic`, which works with any state machine. */
 function workloadOf(settings: BenchSettings): WorkloadName {
   if (settings.machine !== undefined) return 'machine';
   if (settings.workload !== 'auto') return settings.workload;
-  if (settings.against.length > 0) return 'set';
   return namesCluster(settings) ? 'synthetic' : 'append';
 }
 
 /** True if the load goes to a system that is already running, rather than to one that this command starts. */
-const isJoined = (settings: BenchSettings): boolean => namesCluster(settings) || settings.redis !== undefined;
+export const isJoined = (settings: BenchSettings): boolean => namesCluster(settings) || settings.redis !== undefined;
 
 /**
  * True if the writes are read back at the end. With `--verify auto`, that happens only after fixed loads. The `kv`
@@ -325,7 +302,11 @@ function isVerified(settings: BenchSettings): boolean {
 const modeOf = ({ mode }: BenchSettings) => (mode === 'auto' ? 'embedded' : mode);
 
 /** Starts the system under test, or connects to it. The caller must close the result. */
-async function openSubject(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
+export async function openSubject(
+  settings: BenchSettings,
+  parentDirectory: string,
+  context: RunContext,
+): Promise<Subject> {
   const { note } = context;
   const { redis, scribeCount: scribes, transport: wanted } = settings;
   const workload = workloadOf(settings);
@@ -337,10 +318,6 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const journal = { parentDirectory, allowBuffered: settings.allowBuffered, writing, verify };
   const reads = readsOf(settings);
   if (reads !== undefined) {
-    if (settings.against.length > 0)
-      note(
-        'bench: lmdb and SQLite answer from the page cache, whereas direct I/O makes each read of the log wait for the disk',
-      );
     note('bench: filling the log that will be read');
     return journalReadSubject(journal, reads);
   }
@@ -402,51 +379,13 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   }
 }
 
-/** Starts a second temporary cluster, which differs from the first only in its transport. */
-async function openWithUws(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
-  if (
-    isJoined(settings) ||
-    settings.mode === 'nodes' ||
-    ['journal', 'log'].includes(settings.workload) ||
-    isRead(settings.workload)
-  )
-    throw new Unavailable('uWebSockets.js serves only a temporary cluster of separate scribes and workers');
-  const second = { ...settings, transport: 'uws', basePort: await reservePortBlock() } as const;
-  return { ...(await openSubject(second, parentDirectory, context)), mode: 'uws' };
-}
-
-/** Opens the stores of `--against`. A store that is not installed or cannot start is skipped with a note. */
-async function openOthers(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject[]> {
-  const others: Subject[] = [];
-  for (const name of new Set(settings.against)) {
-    try {
-      const opening =
-        name === 'uws'
-          ? openWithUws(settings, parentDirectory, context)
-          : openOther(name as Other, parentDirectory, readsOf(settings));
-      others.push(await opening);
-    } catch (error) {
-      if (!(error instanceof Unavailable) && !isScriptoriumError(error)) {
-        await Promise.allSettled(others.map((other) => other.close()));
-        throw error;
-      }
-      context.note(`${name} is not measured: ${error.message}`);
-    }
-  }
-  return others;
-}
-
 /** Throws BAD_OPTION if options of different plans are mixed. */
 function checkPlan(settings: BenchSettings): void {
-  const { p99, sustain: minutes, seconds, against, reader, verify } = settings;
+  const { p99, sustain: minutes, seconds, verify } = settings;
   if (p99 !== undefined && (minutes !== undefined || isFixed(settings)))
-    throw badOption(
-      '--p99 is for a search; it cannot be combined with --queue-depth, --rate, --against, --reader or --sustain',
-    );
-  if (minutes !== undefined && (stepsOf(settings).length > 1 || seconds !== undefined || against.length > 0 || reader))
-    throw badOption(
-      '--sustain runs a single load; it cannot be combined with a list of loads, --seconds, --against or --reader',
-    );
+    throw badOption('--p99 is for a search; it cannot be combined with --queue-depth, --rate or --sustain');
+  if (minutes !== undefined && (stepsOf(settings).length > 1 || seconds !== undefined))
+    throw badOption('--sustain runs a single load; it cannot be combined with a list of loads or --seconds');
   if (settings.rate !== undefined && settings.queueDepth.length > 1)
     throw badOption('with --rate, --queue-depth must be a single number: the most calls that may be unanswered');
   if (!isFixed(settings) && verify === 'always')
@@ -459,30 +398,24 @@ async function check(settings: BenchSettings): Promise<void> {
   const workload = workloadOf(settings);
   const isRunning = namesCluster(settings);
   const flag = settings.cluster !== undefined ? '--cluster' : settings.peers.length > 0 ? '--peers' : '--workers';
-  const { against, batch, blockSize, reader } = settings;
-  const shapesLoad = settings.workload !== 'auto' || [against, batch, blockSize].flat().length > 0;
-  if (workload === 'machine' && (shapesLoad || reader || verify === 'always'))
-    throw badOption(
-      '--machine cannot be combined with --workload, --against, --batch, --block-size, --reader or --verify always',
-    );
+  const { batch, blockSize } = settings;
+  const shapesLoad = settings.workload !== 'auto' || [batch, blockSize].flat().length > 0;
+  if (workload === 'machine' && (shapesLoad || verify === 'always'))
+    throw badOption('--machine cannot be combined with --workload, --batch, --block-size or --verify always');
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis requires --workload kv');
   if (isRunning && workload !== 'machine' && workload !== 'set' && workload !== 'synthetic')
     throw badOption(`${flag} requires --workload synthetic or set${workload === 'kv' ? '; for kv, use --redis' : ''}`);
   if (workload === 'synthetic' && !isRunning) throw badOption('--workload synthetic requires --peers or --cluster');
-  if (settings.reader && (workload === 'kv' || isRunning))
-    throw badOption('--reader needs a log of its own; it cannot be combined with --workload kv or a running cluster');
   if (verify === 'always' && isRunning)
     throw badOption('--verify always needs a temporary cluster: it reads the whole log of the scribes');
-  if (settings.shards > 1 && (isRunning || reader || (workload !== 'append' && workload !== 'set')))
-    throw badOption(
-      '--shards needs a temporary cluster and --workload append or set, and cannot be combined with --reader',
-    );
-  if (isRead(workload) && (blockSize.length > 1 || settings.sustain !== undefined || reader || verify === 'always'))
-    throw badOption(`--workload ${workload} takes one --block-size, and not --sustain, --reader or --verify always`);
+  if (settings.shards > 1 && (isRunning || (workload !== 'append' && workload !== 'set')))
+    throw badOption('--shards needs a temporary cluster and --workload append or set');
+  if (isRead(workload) && (blockSize.length > 1 || settings.sustain !== undefined || verify === 'always'))
+    throw badOption(`--workload ${workload} takes one --block-size, and not --sustain or --verify always`);
   if (!isRead(workload) && settings.writePercent > 0)
     throw badOption('--write-percent requires --workload get or scan');
-  if (workload === 'log' && (reader || verify === 'always' || !['auto', 'nodes'].includes(settings.mode)))
-    throw badOption('--workload log runs on nodes, and cannot be combined with --reader or --verify always');
+  if (workload === 'log' && (verify === 'always' || !['auto', 'nodes'].includes(settings.mode)))
+    throw badOption('--workload log runs on nodes, and cannot be combined with --verify always');
   const [changed] = Object.keys(engineOf(settings)).filter(
     (name) => isJoined(settings) || isRead(workload) || (workload === 'journal' && name.startsWith('maxBatch')),
   );
@@ -565,11 +498,18 @@ async function measureMachine(
   }
 }
 
+/** Opens other stores below `directory`, on which each load is repeated. */
+type OpenOthers = (directory: string, context: RunContext) => AsyncIterable<Subject>;
+
 /**
  * Runs the whole benchmark in this process, and returns its report. If the load runs on a host of a fleet,
  * measure-job.ts calls this function there.
  */
-export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
+export async function measureAll(
+  settings: BenchSettings,
+  context: RunContext,
+  openOthers?: OpenOthers,
+): Promise<BenchRun> {
   const parentDirectory = settings.dir ?? defaultScratchParent();
   if (!isJoined(settings)) {
     await checkSpace(parentDirectory);
@@ -586,9 +526,9 @@ export async function measureAll(settings: BenchSettings, context: RunContext): 
   const machine = await machineOf(settings);
   if (machine !== null) return await measureMachine(machine, settings, parentDirectory, context);
   const subject = await openSubject(settings, parentDirectory, context);
-  let others: Subject[] = [];
+  const others: Subject[] = [];
   try {
-    others = await openOthers(settings, parentDirectory, context);
+    for await (const other of openOthers?.(parentDirectory, context) ?? []) others.push(other);
     return await runPlan(subject, planOf(settings), {
       ...settings,
       ...context,
@@ -609,6 +549,19 @@ async function writeReports(run: BenchRun, { html, out, hlog }: BenchSettings): 
   if (hlog !== undefined) await making(hlog, writeFile(hlog, intervalLogOf(run)));
 }
 
+/** Checks the options, measures, writes the reports, and returns the exit code. */
+export async function runBench(settings: BenchSettings, openOthers?: OpenOthers): Promise<number> {
+  await check(settings);
+  const signal = stopSignalOfMeasurement([settings.html, settings.out, settings.hlog]);
+  const run = await measureWhereAsked('bench', settings, signal, (given, context) =>
+    measureAll(given, context, openOthers),
+  );
+  print(describeRun(run, settings.details));
+  await writeReports(run, settings);
+  if (signal.aborted) return EXIT.failed;
+  return failureOf(run) === null ? EXIT.done : EXIT.foundWrong;
+}
+
 export const bench = defineCommand({
   name: 'bench',
   examples: [
@@ -621,13 +574,5 @@ export const bench = defineCommand({
   ],
   options,
   groups: GROUPS,
-  async run(settings) {
-    await check(settings);
-    const signal = stopSignalOfMeasurement([settings.html, settings.out, settings.hlog]);
-    const run = await measureWhereAsked('bench', settings, signal, measureAll);
-    print(describeRun(run, settings.details));
-    await writeReports(run, settings);
-    if (signal.aborted) return EXIT.failed;
-    return failureOf(run) === null ? EXIT.done : EXIT.foundWrong;
-  },
+  run: (settings) => runBench(settings),
 });

@@ -2,7 +2,6 @@
 
 import { sum } from '../../../base/statistics.ts';
 import { openSecurity } from '../../../net/security.ts';
-import { committedCommands } from '../../../ops/operator/control/committed-commands.ts';
 import { readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { commandTarget } from '../../load/command-target.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
@@ -52,12 +51,6 @@ export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions):
         ...(verify && { onAcknowledged: (index, first, count) => records[positionOf(first)]!(index, first, count) }),
       });
     },
-    ...(local !== null && {
-      async *follow(signal: AbortSignal) {
-        const where = { clusterId: local.clusterId, scribes: local.peers, tls: local.tls };
-        for await (const { command } of committedCommands({ ...where, live: true, signal })) yield command;
-      },
-    }),
     async readBack() {
       if (!verify || local === null) return null;
       const file = await readClusterFile(local.clusterFile);

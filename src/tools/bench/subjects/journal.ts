@@ -81,8 +81,6 @@ export function journalReading(log: DurableLog): Reading {
 async function openIn(directory: string, { allowBuffered, writing, verify }: JournalOptions): Promise<JournalSubject> {
   const options = { ...writing, directory: join(directory, 'log'), create: true, allowBuffered };
   let log = await DurableLog.open(options);
-  /** The index of the last entry that `follow` has read. Infinity if `follow` has not been called. */
-  let readIndex = Number.POSITIVE_INFINITY;
   let scans = 0;
   let trimming = Promise.resolve(0);
   let isOpen = true;
@@ -96,7 +94,7 @@ async function openIn(directory: string, { allowBuffered, writing, verify }: Jou
     let unneeded = 0;
     while (marks.length > 0 && (!verify || blockBytes - marks[0]!.blockBytes > MAX_KEPT_BYTES))
       unneeded = marks.shift()!.lastIndex;
-    if (unneeded > 0) trimming = log.truncatePrefix(Math.min(unneeded, readIndex));
+    if (unneeded > 0) trimming = log.truncatePrefix(unneeded);
   }, TRIM_MILLIS);
   const written = new Written();
   return {
@@ -116,13 +114,6 @@ async function openIn(directory: string, { allowBuffered, writing, verify }: Jou
       const command = appendWorkload(blockSize, compressibility);
       const onAcknowledged = written.begin(command);
       return logTarget(log, command, batch, (index, first) => verify && onAcknowledged(index, first, batch));
-    },
-    async *follow(signal) {
-      readIndex = 0;
-      for await (const { index, bytes } of log.follow({ signal })) {
-        readIndex = index;
-        yield bytes;
-      }
     },
     async readBack() {
       if (!verify) return null;

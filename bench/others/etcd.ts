@@ -7,12 +7,12 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { join } from 'node:path';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { freePorts } from '../../../net/free-ports.ts';
-import type { Calls, Subject } from '../../load/subject.ts';
-import { keyValueWorkload } from '../../load/workload.ts';
+import { ScriptoriumError } from '../../src/base/errors.ts';
+import { freePorts } from '../../src/net/free-ports.ts';
+import { UNOBSERVED } from '../../src/tools/bench/subjects/kv.ts';
+import type { Calls, Subject } from '../../src/tools/load/subject.ts';
+import { keyValueWorkload } from '../../src/tools/load/workload.ts';
 import { type ForeignServer, startServer, whenStarted } from './foreign-server.ts';
-import { UNOBSERVED } from './kv.ts';
 
 const MEMBERS = ['a', 'b', 'c'];
 /**

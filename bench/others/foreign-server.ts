@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { until } from '../../cluster/until.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { Unavailable } from './store.ts';
 
 const START_MILLIS = 30_000;

@@ -1,5 +1,5 @@
 /**
- * Opens the other stores with which `bench --against` compares Scriptorium. Each gets the same load on the same disk,
+ * Opens the other stores with which `npm run bench -- against` compares Scriptorium. Each gets the same load on the same disk,
  * with its most durable settings. etcd keeps three copies of the data, and each of the others keeps one.
  */
 
@@ -10,14 +10,14 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { freePorts } from '../../../net/free-ports.ts';
-import { openInScratchDirectory } from '../../../storage/scratch-directory.ts';
-import type { Calls, Subject } from '../../load/subject.ts';
-import { appendWorkload } from '../../load/workload.ts';
+import { freePorts } from '../../src/net/free-ports.ts';
+import { openInScratchDirectory } from '../../src/storage/scratch-directory.ts';
+import { keyValueSubject, UNOBSERVED } from '../../src/tools/bench/subjects/kv.ts';
+import { type Reads, readTargets } from '../../src/tools/bench/subjects/reads.ts';
+import type { Calls, Subject } from '../../src/tools/load/subject.ts';
+import { appendWorkload } from '../../src/tools/load/workload.ts';
 import { startEtcd } from './etcd.ts';
 import { startServer, whenStarted } from './foreign-server.ts';
-import { keyValueSubject, UNOBSERVED } from './kv.ts';
-import { type Reads, readTargets } from './reads.ts';
 import { GroupCommitStore, type StoreKind, Unavailable } from './store.ts';
 
 const require = createRequire(import.meta.url);

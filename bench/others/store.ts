@@ -1,6 +1,6 @@
-/** Shared code for the embedded databases, such as SQLite, with which `bench --against` compares Scriptorium. */
+/** Shared code for the embedded databases, such as SQLite, with which `npm run bench -- against` compares Scriptorium. */
 
-import type { ReadableStore } from './reads.ts';
+import type { ReadableStore } from '../../src/tools/bench/subjects/reads.ts';
 
 /** An embedded database that is used as an append-only log. */
 interface Store extends Pick<ReadableStore, 'append'> {
