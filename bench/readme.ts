@@ -1,154 +1,115 @@
 /**
- * `npm run bench -- readme [SECONDS]` prints the performance tables of README.md. It needs etcd, Redis and fio, and
- * fails if any call fails.
+ * `npm run bench -- readme` prints the table of README.md, and draws it into docs/measured.svg. It runs `scriptorium bench`,
+ * and then puts the same loads on peers that make the same promise. It needs etcd, and fails if any call fails.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { NamedLogs } from '../src/logs.ts';
-import { machineClient } from '../src/machine.ts';
-import type { Client } from '../src/node/client/client.ts';
+import { PACKAGE_ROOT } from '../src/base/package-root.ts';
+import { layersOf, QUESTIONS } from '../src/tools/bench/layers.ts';
 import type { BenchRun } from '../src/tools/bench/run.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 import { PROGRAM } from '../src/tools/cluster/server-process.ts';
 import { runLoad } from '../src/tools/load/load.ts';
-import type { Recorded } from '../src/tools/load/recorder.ts';
-import { withSubjects } from './measure-writes.ts';
-import type ledger from './typed/ledger.ts';
-import type counter from './typed/machine.ts';
+import { type Other, openOther } from './others/stores.ts';
 
-const MANY = 1000;
-const ACCOUNTS = 1000;
-const RECORD = randomBytes(64 * 1024);
-const RECORDS_IN_FLIGHT = 64;
+/** The length of each load, as in a run of `bench` without options. */
+const TIMES = { seconds: 6, warmupSeconds: 2.4 };
 
-const seconds = Number(process.argv[2] ?? 5);
-const warmupSeconds = Math.min(3, seconds - 1);
-
-type Call = () => Promise<unknown>;
-
-/** What a row of a table needs from one load. */
-type Figures = Pick<Recorded, 'throughput' | 'errors'> & { readonly latencyMicros: Record<'p50' | 'p99', number> };
-
-function runBench(load: string, program = [PROGRAM, 'bench']): BenchRun {
-  const directory = mkdtempSync(join(tmpdir(), 'scriptorium-readme-'));
-  const file = join(directory, 'run.json');
-  const flags = `${load} --seconds ${seconds} --warmup-seconds ${warmupSeconds}`;
-  try {
-    execFileSync(process.execPath, [...program, ...flags.split(' '), '--out', file], { stdio: ['ignore', 2, 2] });
-    return JSON.parse(readFileSync(file, 'utf8'));
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+interface Row {
+  readonly name: string;
+  readonly copies: string;
+  readonly isOurs: boolean;
+  /** One value for each of COLUMNS. */
+  readonly values: readonly number[];
 }
 
-/** Starts a cluster, and returns the results with one call in flight and with `many` calls in flight. */
-async function measure(
-  machine: string,
-  many: number,
-  prepare: (client: Client) => Call | Promise<Call>,
-): Promise<Recorded[]> {
-  const results: Recorded[] = [];
-  await withSubjects([{ machine }], async ([subject]) => {
-    await subject!.client.ready();
-    const call = await prepare(subject!.client);
-    for (const queueDepth of [1, many]) {
-      console.error(`${machine}: queue depth ${queueDepth}`);
-      const load = { queueDepth, rate: null, batch: 1, seconds, warmupSeconds };
-      results.push(await runLoad({ caller: () => call, acknowledged() {} }, load));
+const round = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 2 }).format;
+const COLUMNS = [
+  { title: 'A lone append, p50', format: (micros: number) => `${round(micros / 1000)} ms` },
+  { title: 'Small appends', format: (rate: number) => `${round(rate)}/s` },
+  { title: 'Large appends', format: (bytes: number) => `${round(bytes / 2 ** 20)} MiB/s` },
+];
+
+function measureLayers(directory: string): number[][] {
+  const out = join(directory, 'run.json');
+  execFileSync(process.execPath, [PROGRAM, 'bench', '--dir', directory, '--out', out], { stdio: ['ignore', 2, 2] });
+  const run: BenchRun = JSON.parse(readFileSync(out, 'utf8'));
+  return layersOf(run, run.disk!).map(([, values]) => values.map(Number));
+}
+
+async function measurePeer(name: Other, directory: string): Promise<number[]> {
+  const peer = await openOther(name, directory);
+  const values: number[] = [];
+  try {
+    for (const { name: question, metric, load } of QUESTIONS) {
+      console.error(`${name}: ${question}`);
+      const target = peer.target({ ...load, compressibility: 0 });
+      const { throughput, latencyMicros, errors } = await runLoad(target, { ...load, ...TIMES, rate: null });
+      assert.deepEqual(errors, {});
+      values.push({ p50: latencyMicros.p50, 'writes/s': throughput, 'bytes/s': throughput * load.blockSize }[metric]);
     }
-  });
-  return results;
-}
-
-/** Measures `DurableLog` with one append in flight, and with `many`. The log drops old entries and reuses their files. */
-const measureJournal = (blockSize: number, many: number): Figures[] =>
-  runBench(`--workload journal --verify never --block-size ${blockSize} --queue-depth 1,${many}`).steps.map(
-    ({ result }) => result,
-  );
-
-/** Measures fio likewise. It overwrites a file that was filled beforehand, so that it pays for no allocation either. */
-function measureFio(blockSize: number, many: number): Figures[] {
-  const { path, remove } = scratchDirectory();
-  const job = `--name=log --rw=write --ioengine=io_uring --direct=1 --sync=dsync --overwrite=1 --size=256m --bs=${blockSize}`;
-  const timing = `--time_based --runtime=${seconds} --ramp_time=${warmupSeconds} --lat_percentiles=1 --output-format=json`;
-  try {
-    return [1, many].map((queueDepth) => {
-      console.error(`fio: ${blockSize} bytes, queue depth ${queueDepth}`);
-      const args = `${job} ${timing} --iodepth=${queueDepth}`.split(' ');
-      const { iops, lat_ns: nanos } = JSON.parse(execFileSync('fio', args, { cwd: path, encoding: 'utf8' })).jobs[0]
-        .write;
-      const micros = (percent: number): number => nanos.percentile[percent.toFixed(6)] / 1000;
-      return { throughput: iops, errors: {}, latencyMicros: { p50: micros(50), p99: micros(99) } };
-    });
   } finally {
-    remove();
+    await peer.close();
   }
+  return values;
 }
 
-function counting(client: Client): Call {
-  const { commands } = machineClient<typeof counter>(client);
-  return () => commands.add(1);
+function tableOf(rows: readonly Row[]): string {
+  const head = ['', 'Copies fsynced', ...COLUMNS.map(({ title }) => title)];
+  const body = rows.map(({ name, copies, isOurs, values }) => [
+    isOurs ? `**${name}**` : name,
+    copies,
+    ...COLUMNS.map(({ format }, column) => format(values[column]!)),
+  ]);
+  return [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
-async function holding(client: Client): Promise<Call> {
-  const { commands } = machineClient<typeof ledger>(client);
-  await Promise.all(Array.from({ length: ACCOUNTS }, (_, number) => commands.open(`account-${number}`)));
-  let holds = 0;
-  return () => {
-    const id = `hold-${++holds}`;
-    return commands.hold({ id, account: `account-${holds % ACCOUNTS}`, cents: 5 }, { idempotencyKey: id });
-  };
+/** Draws one panel of bars for each column. All bars of a panel have one linear scale, which begins at zero. */
+function pictureOf(rows: readonly Row[]): string {
+  const [left, panel, longestBar, top, line] = [130, 220, 120, 62, 28];
+  const [width, height] = [left + COLUMNS.length * panel, top + rows.length * line];
+  const names = rows.map(({ name }, at) => `<text x="16" y="${top + at * line + 5}">${name}</text>`);
+  const panels = COLUMNS.flatMap(({ title, format }, column) => {
+    const x = left + column * panel;
+    const max = Math.max(...rows.map(({ values }) => values[column]!));
+    return [
+      `<text x="${x}" y="30" font-weight="bold">${title}</text>`,
+      ...rows.flatMap(({ values, isOurs }, at) => {
+        const [y, length] = [top + at * line, Math.max(1, Math.round((longestBar * values[column]!) / max))];
+        return [
+          `<rect x="${x}" y="${y - 9}" width="${length}" height="18" fill="${isOurs ? '#2563eb' : '#94a3b8'}"/>`,
+          `<text x="${x + length + 6}" y="${y + 5}">${format(values[column]!)}</text>`,
+        ];
+      }),
+    ];
+  });
+  return [
+    `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img"`,
+    'font-family="Helvetica, Arial, sans-serif" font-size="14" fill="#0f172a">',
+    '<title>The latency and the throughput of each layer, beside peers</title>',
+    `<rect x="1" y="1" width="${width - 2}" height="${height - 2}" rx="12" fill="#f8fafc" stroke="#cbd5e1"/>`,
+    ...names,
+    ...panels,
+  ]
+    .join('\n  ')
+    .concat('\n</svg>\n');
 }
 
-function appending(client: Client): Call {
-  const log = new NamedLogs(client).log('large');
-  return () => log.append(RECORD);
+const { path, remove } = scratchDirectory();
+try {
+  const [disk, journal, log] = measureLayers(path);
+  const rows: Row[] = [
+    { name: 'The disk alone', copies: '1 of 1', isOurs: false, values: disk! },
+    { name: 'DurableLog', copies: '1 of 1', isOurs: true, values: journal! },
+    { name: 'SQLite', copies: '1 of 1', isOurs: false, values: await measurePeer('sqlite', path) },
+    { name: 'LMDB', copies: '1 of 1', isOurs: false, values: await measurePeer('lmdb', path) },
+    { name: 'ReplicatedLog', copies: '2 of 3', isOurs: true, values: log! },
+    { name: 'etcd', copies: '2 of 3', isOurs: false, values: await measurePeer('etcd', path) },
+  ];
+  console.log(tableOf(rows));
+  writeFileSync(join(PACKAGE_ROOT, 'docs', 'measured.svg'), pictureOf(rows));
+} finally {
+  remove();
 }
-
-const format = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 2 }).format;
-const perSecond = (calls: number): string => `${format(calls)}/s`;
-const mebibytes = (calls: number): string => `${format((calls * RECORD.length) / 2 ** 20)} MiB/s`;
-const millis = (micros: number): string => `${format(micros / 1000)} ms`;
-const typed = (name: string): string => fileURLToPath(new URL(`./typed/${name}.js`, import.meta.url));
-
-function row(name: string, detail: string, [one, many]: readonly Figures[], rate = perSecond): string[] {
-  assert.ok(one !== undefined && many !== undefined, `not measured, so probably not installed: ${name}`);
-  assert.deepEqual({ ...one.errors, ...many.errors }, {});
-  return [name, detail, millis(one.latencyMicros.p50), rate(many.throughput), millis(many.latencyMicros.p99)];
-}
-
-const { steps, others } = runBench(`--mode client --queue-depth 1,${MANY}`, [
-  fileURLToPath(new URL('against.js', import.meta.url)),
-  'etcd,redis',
-]);
-const ours = steps.map(({ result }) => result);
-const theirs = (store: RegExp) => others.filter(({ load }) => store.test(load.mode)).map(({ result }) => result);
-const replicated = [
-  ['', 'Copies fsynced', 'Queue depth 1, p50', `Queue depth ${format(MANY)}`, 'its p99'],
-  Array(5).fill('---'),
-  row('**Key-value store**, 256 bytes', '2 of 3', ours),
-  row('etcd, 256 bytes', '2 of 3', theirs(/etcd/i)),
-  row('Redis, `appendfsync always`, 256 bytes', '1 of 1', theirs(/redis/i)),
-  row('**Typed machine**, a counter', '2 of 3', await measure(typed('machine'), MANY, counting)),
-  row('**Typed machine**, with key, timer and event', '2 of 3', await measure(typed('ledger'), MANY, holding)),
-  row(
-    `**Named log**, 64 KiB, queue depth ${RECORDS_IN_FLIGHT}`,
-    '2 of 3',
-    await measure('scriptorium/logs', RECORDS_IN_FLIGHT, appending),
-    mebibytes,
-  ),
-];
-const local = [
-  ['', 'Block size', 'Queue depth 1, p50', `Queue depth ${RECORDS_IN_FLIGHT}`, 'its p99'],
-  Array(5).fill('---'),
-  row('**Journal**', '4 KiB', measureJournal(4096, RECORDS_IN_FLIGHT)),
-  row('fio', '4 KiB', measureFio(4096, RECORDS_IN_FLIGHT)),
-  row('**Journal**', '64 KiB', measureJournal(RECORD.length, RECORDS_IN_FLIGHT), mebibytes),
-  row('fio', '64 KiB', measureFio(RECORD.length, RECORDS_IN_FLIGHT), mebibytes),
-];
-for (const table of [replicated, local]) console.log(table.map((cells) => `| ${cells.join(' | ')} |\n`).join(''));

@@ -19,7 +19,11 @@ const LINES = 23;
 /** Formats a table. Numbers are aligned to the right, and empty columns are left out. A heading may have two lines. */
 export function describeTable({ head, rows }: Table): string {
   const [upper = [], lower = []] = [-2, -1].map((line) => head.map((name) => name.split('\n').at(line) ?? ''));
-  const all = [...(upper.some(Boolean) ? [upper] : []), lower, ...rows];
+  const all = [
+    ...(upper.some(Boolean) ? [upper] : []),
+    lower,
+    ...rows.map((row) => row.map((cell) => cell.replaceAll('\n', ', '))),
+  ];
   const columns = [...head.keys()].filter((at) => rows.some((row) => row[at]));
   const widthOf = (at: number): number =>
     at > 0 && isNumberColumn(rows, at) ? Math.max(...all.map((row) => row[at]?.length ?? 0)) : 0;

@@ -31,7 +31,7 @@ export const PATIENT_ELECTION_MILLIS = 2000;
 /** Moves the ports of a document's code, and gives each node that has the default election timeout a longer one. */
 export const forTestHost = (text: string, basePort: number): string =>
   movePorts(text, basePort).replaceAll(
-    /startNode\(\{(?![^;]*electionTimeoutMillis)/g,
+    /(?:startNode|ReplicatedLog\.open)\(\{(?![^;]*electionTimeoutMillis)/g,
     `$& electionTimeoutMillis: ${PATIENT_ELECTION_MILLIS},`,
   );
 

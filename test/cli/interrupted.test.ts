@@ -35,7 +35,7 @@ describe('a command that receives SIGINT', () => {
 
   test('demo removes its cluster and prints no result', async () => {
     const { code, stdout, stderr } = await interrupted(/^1\/60 s /, 'demo', '--seconds', '60', ...ports);
-    const [, directory = ''] = /^3 scribes, .* in (\/.*)$/m.exec(stderr) ?? [];
+    const [, directory = ''] = /^a replicated log .* in (\/.*)$/m.exec(stderr) ?? [];
     assert.match(
       stderr,
       /^scriptorium: ABORTED: (the demonstration was interrupted|stopped before the load was measured)/m,

@@ -1,5 +1,5 @@
 /**
- * Tests the verification that `demo` and `bench` use: it reads the scribes' logs and counts the acknowledged entries
+ * Tests the verification that `bench` uses: it reads the scribes' logs and counts the acknowledged entries
  * that a quorum holds. The tests share a real cluster, whose scribes they kill one by one.
  */
 

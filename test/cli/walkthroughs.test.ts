@@ -8,6 +8,7 @@ import type Seats from '../../examples/seats/seats.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { fileOn } from '../manual/snippets.ts';
 import { linkPackage, stepsIn, walkThrough } from './document-programs.ts';
 
 test('the commands of README.md print what it says', async () => {
@@ -15,6 +16,11 @@ test('the commands of README.md print what it says', async () => {
   linkPackage(folder);
   // The npm commands only build and install, so they are left out. e2e/install.test.ts tests the installation.
   await walkThrough('README.md', folder, await reservePortBlock(), (script) => script.replace(/^npm .*$/gm, ''));
+});
+
+test('the store of `new --log` is the store of the guide', () => {
+  const written = readFileSync(join(ROOT, 'examples/log-starter/durable-map.ts'), 'utf8');
+  assert.equal(written.replace(/.*\n/, '// durable-map.ts\n'), fileOn('guides/replicated-log.md', 'durable-map.ts'));
 });
 
 // The reservation service of examples/seats is the one that the tutorial builds and runs.

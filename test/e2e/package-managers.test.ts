@@ -107,7 +107,7 @@ for (const manager of rotation.shareOf(MANAGERS, ({ name }) => name))
     });
 
     test('names every library that the commands load, in its list of dependencies and in its SBOM', async () => {
-      // The demo starts scribes and workers, puts load on them and stops them.
+      // The demo starts nodes, puts load on them and stops them.
       scriptorium('demo', '--seconds', '2', '--queue-depth', '1');
       scriptorium('certificate', 'init', '--dir', 'with-tls');
       const loaded = packagesIn(readFileSync(loadedFiles, 'utf8'));

@@ -46,7 +46,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       commands: async () => (await import('./run/fleet.ts')).FLEET_COMMANDS,
     },
     demo: {
-      summary: 'put load on a cluster, kill its leader, and check that nothing is lost',
+      summary: 'append to a replicated log, kill its leader, and check that nothing is lost',
       hidden: true,
       command: async () => (await import('./run/demo.ts')).demo,
     },

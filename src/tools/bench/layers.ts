@@ -12,7 +12,7 @@ import { LARGE } from './plans/curves.ts';
 import { type BenchRun, type Plan, type RunOptions, runPlan } from './run.ts';
 
 const SMALL_BYTES = 256;
-const QUESTIONS = [
+export const QUESTIONS = [
   { name: 'lone append', metric: 'p50', load: { batch: 1, blockSize: SMALL_BYTES, queueDepth: 1 } },
   { name: 'small appends', metric: 'writes/s', load: { batch: 1, blockSize: SMALL_BYTES, queueDepth: 1000 } },
   { name: 'large appends', metric: 'bytes/s', load: LARGE },
@@ -71,25 +71,32 @@ export async function measureLayers(options: LayersOptions): Promise<BenchRun> {
 /** The largest share of a host's processors that the run could not have. */
 const takenIn = (noise: BenchRun['noise'] = []): number => Math.max(0, ...noise.map((it) => it.others + it.stolen));
 
-export function layersTable({ answers }: BenchRun, probe: DiskProbe): Table {
+/** Returns the name of each layer with its answers to QUESTIONS. An answer is undefined if it was not measured. */
+export function layersOf({ answers }: BenchRun, probe: DiskProbe): [string, (number | undefined)[]][] {
   const disk = diskIn(probe);
+  const smallRate = Math.max(
+    ...probe.rows.map((row) => (row.bytes === probe.rows[0]!.bytes ? row.writesPerSecond : 0)),
+  );
+  const valuesOf = (layer: string) =>
+    QUESTIONS.map(({ name }) => answers.find((answer) => answer.name.startsWith(`${layer}, ${name}:`))?.value);
+  return [
+    ['Disk alone', [disk?.p50Micros, smallRate, disk?.bytesPerSecond]],
+    ...Object.values(LAYERS).map((layer): [string, (number | undefined)[]] => [layer, valuesOf(layer)]),
+  ];
+}
+
+export function layersTable(run: BenchRun, probe: DiskProbe): Table {
   const { bytes: smallest = 0 } = probe.rows[0] ?? {};
-  const smallRate = Math.max(...probe.rows.map((row) => (row.bytes === smallest ? row.writesPerSecond : 0)));
   const cellsOf = ([lone, small, large]: readonly (number | undefined)[]): string[] => [
     lone ? formatMicros(lone) : '',
     small ? formatCount(small) : '',
     large ? formatSpeed(large) : '',
   ];
-  const valuesOf = (layer: string) =>
-    QUESTIONS.map(({ name }) => answers.find((answer) => answer.name.startsWith(`${layer}, ${name}:`))?.value);
   const deepest = Math.max(...probe.rows.map(({ inFlight }) => inFlight));
   return {
     title: 'Results',
     head: ['', 'a lone append,\np50', 'small appends\na second', 'large\nappends'],
-    rows: [
-      ['Disk alone', ...cellsOf([disk?.p50Micros, smallRate, disk?.bytesPerSecond])],
-      ...Object.values(LAYERS).map((layer) => [layer, ...cellsOf(valuesOf(layer))]),
-    ],
+    rows: layersOf(run, probe).map(([layer, values]) => [layer, ...cellsOf(values)]),
     note:
       `The logs append ${formatSize(SMALL_BYTES)} with ${formatCount(QUESTIONS[1].load.queueDepth)} in flight, and ` +
       `${formatSize(LARGE.blockSize)} with ${LARGE.queueDepth}. The disk alone writes ${formatSize(smallest)} and 1 MiB, ` +

@@ -145,7 +145,7 @@ function heatMap(report: TuneReport): Table {
     `${isSameLoad(point, choice.point) ? '→ ' : ''}${formatCount(point.throughput)}/s\n${formatMicros(point.latencyMicros[percentile])} (${formatCount(point.latencyMicros.count)})`;
   return {
     title: 'All loads',
-    note: `Throughput, and below it the ${percentileName(goal)} with its number of samples. The stronger the colour, the more throughput. → is the choice. These are short measurements, so luck flatters some.`,
+    note: `Throughput, and the ${percentileName(goal)} with its number of samples. → is the choice. These are short measurements, so luck flatters some.`,
     head: ['queue depth', ...batches.map(batchName)],
     rows: rows.map(({ queueDepth, cells }) => [
       formatCount(queueDepth),

@@ -1,7 +1,7 @@
-/** `demo` (also `npm start`): writes to a cluster, kills its leader, and checks that no acknowledged entry is lost. */
+/** `demo` (also `npm start`): appends to a replicated log, kills its leader, and checks that no record is lost. */
 
-import { describeTransport } from '../../../net/links/links.ts';
-import { scribeStatus } from '../../../net/rpc/status-queries.ts';
+import { fileURLToPath } from 'node:url';
+import { NAMED_LOGS } from '../../../apps/logs/module.ts';
 import { probeDisk } from '../../../storage/journal-tools.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
@@ -24,7 +24,7 @@ const options = {
   }),
   queueDepth: integer({ description: 'Number of calls in flight.', defaultValue: 512, minimum: 1, maximum: 10_000 }),
   blockSize: integer({
-    description: 'Size of each value.',
+    description: 'Size of each record.',
     defaultValue: 256,
     minimum: 16,
     maximum: 65_536,
@@ -55,29 +55,26 @@ function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly st
   return Object.entries(named).map(([name, micros]) => [name, formatMicros(micros)]);
 }
 
-/**
- * Prints the measurements. Throughput and median latency are also shown as multiples of those of the `disk` alone.
- */
-function printResult({ recorded, leaderBefore, leaderAfter, readBack }: Demonstration, disk: Disk | null): void {
-  const ratio = (value: number, alone = 0): string => (alone > 0 ? `${(value / alone).toFixed(1)} ×` : '');
-  const { throughput, latencyMicros } = recorded;
-  const [median = [], ...latencies] = latencyRows(recorded);
+/** Prints the measurements. The throughput is also compared with that of the `disk` alone. */
+function printResult(
+  { recorded, leaderBefore, leaderAfter, acknowledged, found }: Demonstration,
+  disk: Disk | null,
+): void {
+  const { throughput } = recorded;
+  const ratio = disk ? `${(throughput / disk.writesPerSecond).toFixed(1)} × one durable write at a time` : '';
   print('');
   print(
     formatTable([
-      ['', '', 'relative to one durable write at a time'],
-      ['throughput', `${formatCount(throughput)} entries/s`, ratio(throughput, disk?.writesPerSecond)],
-      [...median, ratio(latencyMicros.p50, disk?.p50Micros)],
-      ...latencies,
+      ['throughput', `${formatCount(throughput)} appends/s`, ratio],
+      ...latencyRows(recorded),
       [
         'longest write gap',
         formatMicros(recorded.longestGapMicros),
         `leader ${leaderBefore} killed, ${leaderAfter} leads`,
       ],
       ['calls that failed', formatFailures(recorded.errors)],
-      ['acknowledged', formatCount(readBack.acknowledged)],
-      ['found on the scribes', formatCount(readBack.found)],
-      ...(readBack.inSnapshot === 0 ? [] : [['in a snapshot by now', formatCount(readBack.inSnapshot)]]),
+      ['acknowledged', formatCount(acknowledged)],
+      ['read back', formatCount(found)],
     ]),
   );
 }
@@ -96,16 +93,12 @@ export const demo = defineCommand({
       cluster = await startLocalCluster({
         directory,
         basePort,
-        scribes: 3,
-        workers: 3,
+        shape: 'nodes',
+        machine: fileURLToPath(NAMED_LOGS.module),
         // Allow buffered writes, so that the demo also runs on a file system without direct I/O.
         settings: { allowBuffered: true, transport: settings.transport },
-        flags: ['--log-level', 'error'],
       });
-      const status = await scribeStatus(cluster.scribes[0]!.address);
-      const writes = status?.directIo === true ? 'O_DIRECT' : 'buffered writes';
-      note(`3 scribes, 3 workers, ${writes} and fsync, in ${directory}`);
-      if (status !== null) note(`links use ${describeTransport(status.links)}`);
+      note(`a replicated log on 3 nodes, with TLS and fsync, in ${directory}`);
       // Measure the disk with one durable write at a time, which is what an application without group commit gets.
       const disk = diskIn(await probeDisk(directory, PROBE_WRITES));
       const result = await demonstrate({
@@ -117,13 +110,13 @@ export const demo = defineCommand({
           const tail = p99 === 0 ? '–' : formatMicros(p99);
           progress.update(`${second}/${seconds} s  ${formatCount(recorder.acknowledged)} acknowledged  p99 ${tail}`);
         },
-        onKill: (workerId, pid) => progress.note(`kill -9 ${pid} (${workerId}, the leader)`),
+        onKill: (nodeId, pid) => progress.note(`kill -9 ${pid} (node ${nodeId}, the leader)`),
       });
       progress.end();
       printResult(result, disk);
-      const { acknowledged, found, inSnapshot } = result.readBack;
-      const lost = acknowledged - found - inSnapshot;
-      print(lost === 0 ? 'Nothing acknowledged was lost.' : `LOST: ${lost} acknowledged entries were not found.`);
+      const { acknowledged, found } = result;
+      const lost = acknowledged - found;
+      print(lost === 0 ? 'Nothing acknowledged was lost.' : `LOST: ${lost} acknowledged records were not found.`);
       return lost === 0 && acknowledged > 0 ? EXIT.done : EXIT.foundWrong;
     } finally {
       await cluster?.stop();

@@ -1,4 +1,4 @@
-/** `new`: writes a small working project. Its code is examples/starter, which is compiled and tested with this package. */
+/** `new`: writes a small working project. Its code is an example, which is compiled and tested with this package. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -10,10 +10,15 @@ import { VERSION } from '../../../base/version.ts';
 import { cannotMake, making } from '../../../storage/file-errors.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal } from '../../lifetime.ts';
-import { badOption, directoryPath } from '../../options/options.ts';
+import { badOption, directoryPath, toggle } from '../../options/options.ts';
 import { note, print } from '../../output.ts';
 
-const STARTER = join(PACKAGE_ROOT, 'examples', 'starter');
+const EXAMPLES = join(PACKAGE_ROOT, 'examples');
+/** The example for each kind of project, and the libraries that it needs beside its HTTP server. */
+const STARTERS = {
+  machine: { folder: 'starter', libraries: ['zod'] },
+  log: { folder: 'log-starter', libraries: [] },
+};
 
 const SCRIPTS = {
   // The tests get a fresh folder, so that deleted tests do not run, and running copies keep their code.
@@ -55,13 +60,15 @@ async function provideThisPackage(directory: string): Promise<string> {
   return `file:vendor/scriptorium-${VERSION}.tgz`;
 }
 
-async function writeProject(directory: string): Promise<void> {
+async function writeProject(directory: string, { folder, libraries }: typeof STARTERS.machine): Promise<void> {
   const own = JSON.parse(await readFile(join(PACKAGE_ROOT, 'package.json'), 'utf8'));
   const testedVersionsOf = (...names: string[]) =>
     Object.fromEntries(names.map((name) => [name, own.dependencies[name] ?? own.devDependencies[name]]));
   const writeJson = (name: string, value: object): Promise<void> =>
     writeFile(join(directory, name), `${JSON.stringify(value, null, 2)}\n`);
-  await cp(STARTER, directory, { recursive: true });
+  await cp(join(EXAMPLES, folder), directory, { recursive: true });
+  // Both kinds of project start their three copies with the same script.
+  await cp(join(EXAMPLES, 'starter', 'cluster.ts'), join(directory, 'cluster.ts'));
   await writeFile(
     join(directory, '.gitignore'),
     'node_modules/\ndist/\ndata/\narchive/\nrestored/\nsecret\nold-secret\n*.key\n',
@@ -73,7 +80,7 @@ async function writeProject(directory: string): Promise<void> {
     engines: own.engines,
     scripts: SCRIPTS,
     dependencies: {
-      ...testedVersionsOf('@hono/node-server', 'hono', 'zod'),
+      ...testedVersionsOf('@hono/node-server', 'hono', ...libraries),
       scriptorium: await provideThisPackage(directory),
     },
     devDependencies: testedVersionsOf('@types/node', 'typescript'),
@@ -82,16 +89,18 @@ async function writeProject(directory: string): Promise<void> {
 
 export const newProject = defineCommand({
   name: 'new',
-  examples: ['my-service'],
+  examples: ['my-service', 'my-store --log'],
   operands: ['directory'],
   options: {
     directory: directoryPath({
       description: 'Where to write the project: a new or empty directory.',
       defaultValue: '',
     }),
+    log: toggle({ description: 'Write a store on the replicated log, instead of a service with a state machine.' }),
   },
-  async run({ directory }) {
-    if (!existsSync(STARTER)) throw badOption('this installation has no examples; run `new` from the npm package');
+  async run({ directory, log }) {
+    const starter = STARTERS[log ? 'log' : 'machine'];
+    if (!existsSync(EXAMPLES)) throw badOption('this installation has no examples; run `new` from the npm package');
     await making(directory, mkdir(directory, { recursive: true }));
     if ((await readdir(directory)).some((name) => name !== '.git'))
       throw new ScriptoriumError(
@@ -102,17 +111,24 @@ export const newProject = defineCommand({
       new ScriptoriumError('ABORTED', 'no project was written', { outcome: 'not-executed' }),
     );
     try {
-      await writeProject(directory);
+      await writeProject(directory, starter);
       signal.throwIfAborted();
     } catch (cause) {
       // Half a project would make the next attempt fail as well.
-      for (const name of [...(await readdir(STARTER)), '.gitignore', 'tsconfig.json', 'package.json', 'vendor'])
+      for (const name of [
+        ...(await readdir(join(EXAMPLES, starter.folder))),
+        'cluster.ts',
+        '.gitignore',
+        'tsconfig.json',
+        'package.json',
+        'vendor',
+      ])
         await rm(join(directory, name), { recursive: true, force: true });
       signal.throwIfAborted();
       throw cannotMake(directory, cause);
     }
     print(`The project is in ${directory}, and its README.md explains it. Run these commands there:\n`);
-    print('  npm install\n  npm test          # tests the state machine\n  npm run cluster   # starts three copies');
+    print('  npm install\n  npm test          # runs the test\n  npm run cluster   # starts three copies');
     return EXIT.done;
   },
 });
