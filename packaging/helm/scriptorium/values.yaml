@@ -4,7 +4,7 @@ image: ""
 # A Secret of your own, with the key `token`. The chart makes none: one that changed with an upgrade would part the servers.
 # Empty: RELEASE-token. Give no two releases the same one: whoever has it commands both clusters.
 secretName: ""
-# While you change the secret: true, with the old secret under the key `previous-token`. See docs/operating/peers.md.
+# While you change the secret: true, with the old secret under the key `previous-token`. See docs/operating/certificates.md.
 hasPreviousToken: false
 
 zones:

@@ -183,7 +183,7 @@ class Hosts {
     this.#network.heal(HOSTS[id]!);
   }
 
-  /** Gives the hosts of these scribes other addresses, and starts them there (docs/operating/moving-a-scribe.md). */
+  /** Gives the hosts of these scribes other addresses, and starts them there (docs/operating/peers.md). */
   async move(...ids: readonly string[]): Promise<void> {
     for (const id of ids) {
       await this.#servers.get(id)!.stop();

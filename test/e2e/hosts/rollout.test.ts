@@ -1,6 +1,6 @@
 /**
  * Replaces all hosts of a cluster while a program writes. The hosts are network namespaces. The operator runs no
- * command but `scriptorium node`, stops nodes, and reads their readiness probes, as docs/operating/rollouts.md
+ * command but `scriptorium node`, stops nodes, and reads their readiness probes, as docs/operating/peers.md
  * describes. The nodes find their peers through one DNS name, or get a list that is changed by restarting them.
  */
 import assert from 'node:assert/strict';

@@ -1,7 +1,7 @@
 # servers form a cluster from one DNS name or a list, and can change their secret
 # Needs: openssl rsync
 # The hosts have no ssh server, so rsync takes the place of scp.
-block operating/peers 'umask'
+block operating/certificates 'umask'
 block guides/several-hosts 'scp -p' 's/10.0.0.1 10.0.0.2 10.0.0.3/b c/; s/scp/rsync -I/; s|app/||'
 for host in a b c; do cp secret ~/$host/root/secret/token; done
 export PEERS=10.0.0.1:7101,10.0.0.2:7101,10.0.0.3:7101
@@ -23,5 +23,5 @@ for host in a b c; do POD=s-$(tr a-c 0-2 <<<$host) start $host block guides/cont
 start a block guides/containers 's-0.s' /scribe/d
 healthy
 
-block operating/peers 'mv secret'
-block operating/peers '--previous-secret-file'
+block operating/certificates 'mv secret'
+block operating/certificates '--previous-secret-file'

@@ -1,21 +1,21 @@
 # an operator can replace and move hosts, and recover from the loss of a majority
 export PEERS=a:7101,b:7101,c:7101
 serve a b c
-eventually block operating/replace-a-host 'export PEERS=a:7101,b:7101,c'
+eventually block operating/peers 'export PEERS=a:7101,b:7101,c'
 ask call hold '{"seat":"A1","user":"ann"}'
 
 # A new disk at the same address.
 stop c
 eventually prints 'cannot reach c:7101: ' exits 5 ask status
 rm -r ~/c/data
-start c block operating/replace-a-host 'ADDRESS=c'
+start c block operating/peers 'ADDRESS=c'
 eventually prints 'failure tolerance: 1' ask status
 
 # The same disk at a new address, and back.
 stop c
 mv ~/c/data ~/d
-start d block operating/moving-a-scribe 'ADDRESS=d'
-eventually prints 'd:7101 +ok' block operating/moving-a-scribe 'members list'
+start d block operating/peers 'ADDRESS=d:7101 SECRET'
+eventually prints 'd:7101 +ok' block operating/peers 'members list'
 stop d
 mv ~/d/data ~/c
 serve c
@@ -23,14 +23,14 @@ eventually prints 'c:7101 +ok' ask members list
 
 # A new disk at a new address, while the old host is dead.
 stop c
-start d block operating/replace-a-host 'ADDRESS=d'
-block operating/replace-a-host 'members replace'
+start d block operating/peers 'ADDRESS=d:7101 PEERS'
+block operating/peers 'members replace'
 export PEERS=a:7101,b:7101,d:7101
 eventually prints 'absent-peer: .*the members are .*d:7101.*Remedy: if that peer was replaced' ask status
 for host in a b; do
   stop $host
   serve $host
-  block operating/replace-a-host 'until'
+  block operating/peers 'until'
 done
 eventually prints 'failure tolerance: 1' ask status
 

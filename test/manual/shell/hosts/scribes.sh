@@ -20,15 +20,15 @@ block operating/zones 'members add'
 ask members remove --id d --allow-zone-risk
 stop d e
 
-start d block operating/membership '--spare'
+start d block reference/membership '--spare'
 start e ask scribe --dir data --spare --advertise e:7101
-block operating/membership 'members add'
+block reference/membership 'members add'
 ask members add --non-voter e:7101
-block operating/quorums '--commit-quorum'
-block operating/quorums '--majorities'
+block reference/membership '--commit-quorum'
+block reference/membership '--majorities'
 ask members remove --id d
 stop d
 
 start d block reference/alarms '--spare'
 prints 'd +voter' block reference/alarms 'members replace'
-block operating/membership 'members remove' 's/--id c/--id e/'
+block reference/membership 'members remove' 's/--id c/--id e/'

@@ -37,13 +37,13 @@ block guides/settings 'upgrade-code'
 
 upgrade() { ask upgrade-code --machine seats-2.js; }
 upgrade
-block guides/rollback '--dry-run'
-block guides/rollback 'rollback 1 --peers'
+block guides/new-code 'rollback 1 --dry-run'
+block guides/new-code 'rollback 1 --peers'
 upgrade
-block guides/rollback '--accept-losses'
+block reference/deploys '--accept-losses'
 upgrade
 cp seats.js stock-1.js # The old module must be beside the server's module.
-block guides/rollback '--machine' 's|dist/||'
+block reference/deploys 'rollback 1 --machine' 's|dist/||'
 prints '"version": *1' ask state --json
 
 ask call remindAll 20
