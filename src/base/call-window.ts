@@ -1,5 +1,4 @@
 /** `CallWindow`, with which a program holds the queue depth that `scriptorium tune` has advised. */
-import { Semaphore } from './concurrency.ts';
 import { checkArgument, FUNCTION, integer, rule } from './options.ts';
 
 const SOURCE = rule(
@@ -7,17 +6,25 @@ const SOURCE = rule(
   (value) => typeof value === 'object' && value !== null && (Symbol.iterator in value || Symbol.asyncIterator in value),
 );
 
+/** A call that waits for room. The waiting calls form a linked list, so that a long queue costs no more for each call. */
+interface Waiting {
+  begin(): Promise<void>;
+  next: Waiting | null;
+}
+
 /**
  * Limits how many calls are in flight. With too few, a log has nothing to batch. With too many, the calls only wait longer.
  * A window takes any function that returns a promise, such as an append to a log or a command of a state machine. The calls
- * begin in the order in which they were given.
+ * begin in the order in which they were given. A call must not wait for another call in the same window, which may have no room.
  * @example
  * const window = new CallWindow(16);
  * await window.forEach([[Buffer.from('a')], [Buffer.from('b')]], (entries) => log.appendBatch(entries));
  */
 export class CallWindow {
-  readonly #room: Semaphore;
+  #room: number;
   #waiting = 0;
+  #first: Waiting | null = null;
+  #last: Waiting | null = null;
 
   /**
    * @param queueDepth - The most calls that may be in flight, at least 1.
@@ -25,7 +32,7 @@ export class CallWindow {
    */
   constructor(queueDepth: number) {
     checkArgument('queueDepth', queueDepth, integer(1));
-    this.#room = new Semaphore(queueDepth);
+    this.#room = queueDepth;
   }
 
   /** How many calls wait for room. They wait in memory, so a service should refuse requests while there are many. */
@@ -39,19 +46,42 @@ export class CallWindow {
    * @example const index = await new CallWindow(256).run(() => log.append(Buffer.from('order 1')));
    * @throws Any error of `call`; BAD_OPTION.
    */
-  async run<Result>(call: () => Promise<Result>): Promise<Result> {
-    checkArgument('call', call, FUNCTION);
-    this.#waiting += 1;
-    return await this.#room.run(1, () => {
-      this.#waiting -= 1;
-      return call();
+  run<Result>(call: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      checkArgument('call', call, FUNCTION);
+      const begin = async (): Promise<void> => {
+        try {
+          resolve(await call());
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const added = { begin, next: null };
+      if (this.#last === null) this.#first = added;
+      else this.#last.next = added;
+      this.#last = added;
+      this.#waiting += 1;
+      this.#beginNext();
+    });
+  }
+
+  #beginNext(): void {
+    const first = this.#first;
+    if (first === null || this.#room === 0) return;
+    this.#first = first.next;
+    if (this.#first === null) this.#last = null;
+    this.#waiting -= 1;
+    this.#room -= 1;
+    void first.begin().then(() => {
+      this.#room += 1;
+      this.#beginNext();
     });
   }
 
   /**
    * Makes `call` for each item of `source`, and resolves when all calls have succeeded. It takes the next item only when the
    * call for the previous item has begun, so `source` may be larger than the memory. After a failure it begins no further
-   * call, waits for the calls in flight, and rejects with the first error.
+   * call, waits for the calls in flight, and rejects with the first error. One item may then have been taken without a call.
    * @example await new CallWindow(64).forEach(['a', 'b'], (text) => log.append(Buffer.from(text)));
    * @throws Any error of `call` or `source`; BAD_OPTION.
    */
@@ -63,27 +93,30 @@ export class CallWindow {
     checkArgument('call', call, FUNCTION);
     const errors: unknown[] = [];
     const running = new Set<Promise<void>>();
-    const begin = (item: Item): Promise<void> =>
-      new Promise((hasBegun) => {
-        const attempt = async (): Promise<void> => {
-          hasBegun();
-          try {
+    // A failure ends this wait at once, even while the source has no item to give.
+    await new Promise<void>((stop) => {
+      const fail = (error: unknown): void => {
+        errors.push(error);
+        stop();
+      };
+      const begin = (item: Item): Promise<void> =>
+        new Promise((hasBegun) => {
+          const attempt = async (): Promise<void> => {
+            hasBegun();
             if (errors.length === 0) await call(item);
-          } catch (error) {
-            errors.push(error);
-          }
-        };
-        const ended: Promise<void> = this.run(attempt).then(() => void running.delete(ended));
-        running.add(ended);
-      });
-    try {
-      for await (const item of source) {
-        await begin(item);
-        if (errors.length > 0) break;
-      }
-    } finally {
-      await Promise.all(running);
-    }
+          };
+          const ended: Promise<void> = this.run(() => attempt().catch(fail)).then(() => void running.delete(ended));
+          running.add(ended);
+        });
+      const produce = async (): Promise<void> => {
+        for await (const item of source) {
+          await begin(item);
+          if (errors.length > 0) break;
+        }
+      };
+      produce().then(stop, fail);
+    });
+    await Promise.all(running);
     if (errors.length > 0) throw errors[0];
   }
 }

@@ -152,6 +152,10 @@ export function parseFlags(commands: readonly Command[], args: readonly string[]
     const children = commands.filter(({ parent }) => parent === word);
     if (own === undefined) declareParent(added, children);
     else declareCommand(added, own, choose);
+    added.hook('preSubcommand', (_, child) => {
+      const [flag] = Object.keys(added.opts());
+      if (flag !== undefined) throw badOption(`--${dashed(flag)} must come after \`${word} ${child.name()}\``);
+    });
     for (const child of children)
       declareCommand(added.command(child.name).description(child.summary ?? ''), child, choose);
   }

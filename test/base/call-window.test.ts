@@ -48,6 +48,30 @@ test('a producer reads one item ahead, stops at a failure, and waits for its oth
   assert.equal(outcome, 'full');
 });
 
+test('a call never overtakes a call that has waited, in whichever microtask it comes', async () => {
+  for (let microtasks = 0; microtasks < 8; microtasks += 1) {
+    const { begun, call, items } = heldCalls();
+    const window = new CallWindow(2);
+    for (const item of [1, 2, 3]) void window.run(() => call(item));
+    for (const { resolve } of begun) resolve(0);
+    for (let waited = 0; waited < microtasks; waited += 1) await Promise.resolve();
+    void window.run(() => call(4));
+    await nextTurn();
+    assert.deepEqual(items(), [1, 2, 3, 4]);
+  }
+});
+
+test('a producer reports a failure while its source has no item to give', async () => {
+  async function* silent() {
+    yield 1;
+    await new Promise(() => {});
+  }
+  await assert.rejects(
+    new CallWindow(2).forEach(silent(), () => Promise.reject(new Error('full'))),
+    /full/,
+  );
+});
+
 test('a window needs room for at least one call', () => {
   assert.throws(() => new CallWindow(0), { code: 'BAD_OPTION' });
 });

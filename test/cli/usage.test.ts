@@ -193,6 +193,7 @@ describe('usage', () => {
       ['bench', '--redis', '127.0.0.1:6379'],
       /^--redis requires --workload kv$/,
     ],
+    ['a flag before its subcommand', ['bench', '--dir', 'DIR', 'disk'], /^--dir must come after `bench disk`$/],
     ['a compressibility above 100', ['bench', '--compressibility', '101'], /^--compressibility: .*101.* 0 to 100/],
     [
       'a tuning target with an unknown percentile',

@@ -274,13 +274,16 @@ function isJson(value: string): boolean {
   }
 }
 
+const MAX_SHOWN_CHOICES = 8;
+
 /** Declares an option whose value is one of `spec.choices`. */
 export function choice<const C extends string>(
   spec: Required<OptionSpec<C>> & { readonly choices: readonly C[] },
 ): Option<C> {
   return {
     kind: 'single',
-    placeholder: spec.choices.join('|'),
+    // A long list would widen the first column of the whole help. The description then explains the choices.
+    placeholder: spec.choices.length > MAX_SHOWN_CHOICES ? 'name' : spec.choices.join('|'),
     description: `${spec.description} (default ${spec.defaultValue})`,
     defaultValue: spec.defaultValue,
     parse: (given) => spec.choices.find((name) => name === given) ?? refuse(given, `one of ${spec.choices.join(', ')}`),

@@ -158,7 +158,7 @@ function gateTile(all: readonly Contender[], share: number): Tile {
       note: `each result is at least ${share} times as good`,
       health,
     };
-  const note = `${worst}. Measure for more --seconds on quiet hosts.`;
+  const note = `${worst}. Measure for more --seconds on quiet hosts, or for more --rounds in turns.`;
   return { label, value: '! Too noisy to tell', note, health: 'warning' };
 }
 

@@ -2,6 +2,7 @@
  * What `bench` does without options. It puts the same three questions to the disk alone, to the journal and to the
  * replicated log, so that a user sees what each layer costs.
  */
+import { ScriptoriumError } from '../../base/errors.ts';
 import { formatCount, formatMicros, formatSize, formatSpeed } from '../../base/format.ts';
 import type { Table } from '../../ops/web/report-page.ts';
 import { type DiskProbe, probeDisk } from '../../storage/journal-tools.ts';
@@ -53,6 +54,8 @@ export async function measureLayers(options: LayersOptions): Promise<BenchRun> {
   };
   options.progress('the disk alone');
   const disk = await probeDisk(directory, MAX_PROBE_WRITES, Math.ceil(1000 * SHARES.probe * seconds));
+  if (signal.aborted)
+    throw new ScriptoriumError('ABORTED', 'stopped before any log was measured, so there is no report');
   const journal = await measure('journal');
   if (!journal.isComplete) return { ...journal, disk };
   options.progress('starting three nodes');

@@ -27,13 +27,18 @@ export async function inTurns(
   const joined = (side: number): BenchRun => {
     // A run that went wrong must not hide behind the good ones.
     const shown = runs[side]!.find((run) => malfunctionOf(run) !== null) ?? runs[side]!.at(-1)!;
-    const answers = shown.answers.map((answer): Answer => {
-      const before = valuesOf(0, answer.name);
-      const base = median(before)!;
-      const ratio = rangeOfMedian(valuesOf(side, answer.name).map((value, round) => value / before[round]!));
-      const isKnown = before.every((value) => value > 0);
-      return isKnown ? { ...answer, value: base * ratio.median, range: [base * ratio.min, base * ratio.max] } : answer;
-    });
+    // The p99 of a short run says more about the host's other programs than about the side.
+    const answers = shown.answers
+      .filter(({ name }) => !name.startsWith('Latency, p99'))
+      .map((answer): Answer => {
+        const before = valuesOf(0, answer.name);
+        const base = median(before)!;
+        const ratio = rangeOfMedian(valuesOf(side, answer.name).map((value, round) => value / before[round]!));
+        const isKnown = before.every((value) => value > 0);
+        return isKnown
+          ? { ...answer, value: base * ratio.median, range: [base * ratio.min, base * ratio.max] }
+          : answer;
+      });
     return { ...shown, answers, noise: [] };
   };
   return [joined(0), joined(1)];

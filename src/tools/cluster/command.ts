@@ -1,6 +1,6 @@
 /** Runs a program to completion and collects its output and exit code, for tests and for the stress tool. */
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { addAbortListener, once } from 'node:events';
 import { environment, PROGRAM } from './server-process.ts';
 
 export interface Finished {
@@ -9,7 +9,15 @@ export interface Finished {
   readonly stderr: string;
 }
 
-export async function runCommand(program: string, ...args: readonly string[]): Promise<Finished> {
+export const runCommand = (program: string, ...args: readonly string[]): Promise<Finished> =>
+  runUntil(null, program, args);
+
+/** Runs a command. If `signal` is aborted, sends it SIGINT, and still waits for its end. */
+export async function runUntil(
+  signal: AbortSignal | null,
+  program: string,
+  args: readonly string[],
+): Promise<Finished> {
   // A closing terminal sends SIGHUP to the whole process group. If this process outlives that, its commands must too.
   const detached = process.listenerCount('SIGHUP') > 0;
   const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'], env: environment(), detached });
@@ -18,6 +26,7 @@ export async function runCommand(program: string, ...args: readonly string[]): P
     child[name].setEncoding('utf8').on('data', (text: string) => {
       printed[name] += text;
     });
+  using _listener = signal && addAbortListener(signal, () => child.kill('SIGINT'));
   const [code] = (await once(child, 'close')) as [number | null];
   return { code, ...printed };
 }

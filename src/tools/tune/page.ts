@@ -10,8 +10,8 @@ import { freshSegmentsOf } from '../load/hardware.ts';
 import { doubtsAbout, doubtsAboutSamples } from '../load/noise.ts';
 import { refusalsOf } from '../machine/costs.ts';
 import { percentileName, percentileOf } from './goal.ts';
-import { isSameLoad, type Point } from './load-choice.ts';
-import { type TuneReport, verdictOf } from './tune.ts';
+import { isSameLoad, type Point, WORTH } from './load-choice.ts';
+import { isMachine, type TuneReport, verdictOf } from './tune.ts';
 
 const SUBJECTS: Readonly<Record<TuneReport['workload'], string>> = {
   journal: 'A DurableLog',
@@ -22,9 +22,10 @@ const SUBJECTS: Readonly<Record<TuneReport['workload'], string>> = {
 };
 
 /** Returns the reasons not to trust the answer. */
-const doubtsOf = ({ noise, isComplete, choice, goal, absences, refusedShare }: TuneReport): string[] => [
+const doubtsOf = ({ noise, isComplete, choice, goal, absences, refusedShare, failedCalls }: TuneReport): string[] => [
   ...doubtsAbout(noise),
   ...absences,
+  ...(failedCalls === 0 ? [] : [`${formatCounted(failedCalls, 'call')} failed during the confirmation.`]),
   ...(isComplete ? [] : ['The measurement ended before its answer was confirmed.']),
   ...refusalsOf({ commands: [], refusedShare }),
   ...doubtsAboutSamples(choice.point.latencyMicros, percentileOf(goal)),
@@ -43,7 +44,7 @@ function verdictTile(report: TuneReport): Tile {
       return {
         label,
         value: '✗ Target missed',
-        note: `no load ${goal ? `kept ${goal.text}` : 'kept up'} ${held}`,
+        note: `the most promising load did not ${goal ? `keep ${goal.text}` : 'keep up'} ${held}`,
         health: 'bad',
       };
     case 'confirmed': {
@@ -64,7 +65,10 @@ function settingsTile({ workload, settings, choice: { blocksInFlight } }: TuneRe
   if (workload !== 'journal')
     return phraseTile('Settings', 'keep the defaults: the leader adapts its batches to the load');
   const others = settings.map((it) => `${it.blocksInFlight} gave ${times(it.blocksInFlight)}`).join(' and ');
-  return phraseTile('Settings', others === '' ? 'not compared' : `the defaults are as good: blocksInFlight ${others}`);
+  if (others === '') return phraseTile('Settings', 'not compared');
+  return settings.some(({ ratio }) => ratio.median > 1 + WORTH)
+    ? phraseTile('Settings', `no clear gain: blocksInFlight ${others}, but the rounds varied too much`)
+    : phraseTile('Settings', `the defaults are as good: blocksInFlight ${others}`);
 }
 
 function resultTiles(report: TuneReport): Tile[] {
@@ -94,7 +98,7 @@ function resultTiles(report: TuneReport): Tile[] {
 /** Returns the code that makes the chosen load. Its `source` is the user's iterable, which may be asynchronous. */
 function codeOf({ workload, choice }: TuneReport): string {
   const { batch, queueDepth } = choice.point;
-  const isLog = workload === 'journal' || workload === 'log';
+  const isLog = !isMachine({ workload });
   const item = `${isLog ? 'record' : 'command'}${batch === 1 ? '' : 's'}`;
   const method = `${isLog ? 'log.append' : 'node.propose'}${batch === 1 ? '' : 'Batch'}`;
   const call =
@@ -102,7 +106,7 @@ function codeOf({ workload, choice }: TuneReport): string {
   return [
     ...(choice.blocksInFlight === null
       ? []
-      : [`const log = await DurableLog.open({ directory, blocksInFlight: ${choice.blocksInFlight} });`]),
+      : [`const log = await DurableLog.open({ directory, create: true, blocksInFlight: ${choice.blocksInFlight} });`]),
     `const window = new CallWindow(${queueDepth});${batch === 1 ? '' : ` // source yields arrays of ${batch} ${item}`}`,
     `await window.forEach(source, ${call});`,
   ].join('\n');

@@ -22,6 +22,7 @@ export class Series {
   readonly windows: Pick<Point, 'throughput' | 'latencyMicros'>[] = [];
   /** The result so far. Null until a window has had answers and no failure. */
   point: Point | null = null;
+  failedCalls = 0;
   /** The calls of all windows. A median of the windows' percentiles would hide a stall that hits only some windows. */
   readonly #latencies = new LatencyHistogram();
 
@@ -38,6 +39,7 @@ export class Series {
   add(recorded: Recorded): void {
     const { latencyMicros, histogram } = recorded;
     const isGood = failedCalls(recorded) === 0 && recorded.throughput > 0;
+    this.failedCalls += failedCalls(recorded);
     this.windows.push({ throughput: isGood ? recorded.throughput : 0, latencyMicros });
     for (const { micros, count } of countsOf(histogram)) this.#latencies.record(micros / 1000, count);
     const throughput = median(this.throughputs.filter((it) => it > 0));

@@ -21,7 +21,7 @@ import { measureTarget } from '../bench/report.ts';
 import { type Hardware, lastOfQuorum } from '../load/hardware.ts';
 import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
 import { MIN_VALUES, type Range, rangeOfMedian } from '../load/median-range.ts';
-import { doubtsAbout, doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
+import { doubtsAbout, doubtsAboutSamples, doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import { SpaceWatch } from '../load/space.ts';
 import type { Subject } from '../load/subject.ts';
 import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';
@@ -56,6 +56,8 @@ export interface TuneOptions {
   readonly subject: Tunable;
   readonly goal: Goal;
   readonly blockSize: number;
+  /** The numbers of entries per call that are tried. By default, they range from 1 to 512. */
+  readonly batches?: readonly number[] | undefined;
   /** The percentage of each value that a compressor can remove. Default: 0. */
   readonly compressibility?: number;
   /** The approximate duration of the whole tuning. */
@@ -94,6 +96,8 @@ export interface TuneReport extends Pick<Tunable, 'workload'> {
   readonly rounds: readonly number[];
   /** For how long the last confirmation has measured. */
   readonly confirmedSeconds: number;
+  /** How many calls have failed in the confirmations. */
+  readonly failedCalls: number;
   /** The short measurements of each load, from which the choice was made. */
   readonly points: readonly Point[];
   /** For each other value of `blocksInFlight`, its throughput divided by that of the default. */
@@ -117,7 +121,10 @@ export interface TuneReport extends Pick<Tunable, 'workload'> {
 /** Says what a report is worth. A busy host may explain a miss as well as a poor choice, so it allows no verdict. */
 export function verdictOf(report: TuneReport): 'confirmed' | 'missed' | 'cannot tell' | 'machine errors' {
   if (report.thrown !== null) return 'machine errors';
-  if (!report.isComplete || report.absences.length + doubtsAbout(report.noise).length > 0) return 'cannot tell';
+  const { isComplete, absences, noise, goal, choice, failedCalls } = report;
+  const fewSamples = goal === null ? [] : doubtsAboutSamples(choice.point.latencyMicros, goal.percentile);
+  if (!isComplete || failedCalls > 0 || [...absences, ...doubtsAbout(noise), ...fewSamples].length > 0)
+    return 'cannot tell';
   return report.choice.isKept ? 'confirmed' : 'missed';
 }
 
@@ -146,7 +153,7 @@ const SETTLING_PART = 0.4;
 
 const OTHER_BLOCKS_IN_FLIGHT = [1, 16];
 /** The rates of arrivals that are tried, as shares of the chosen load's throughput. Arrivals need room to catch up. */
-const RATES = [0.8, 0.65, 0.5, 0.35, 0.2];
+const RATES = [0.8, 0.7, 0.6, 0.5, 0.4, 0.3, 0.2];
 /** A load has kept up if it has answered this share of the arrivals. */
 const KEPT_UP = 0.97;
 /** After a confirmation has failed, the next has the rate times `retreat`. */
@@ -162,12 +169,12 @@ const BYTES_AROUND_VALUE = 48;
 export const isMachine = ({ workload }: Pick<Tunable, 'workload'>): boolean => ['typed', 'bytes'].includes(workload);
 
 /** Returns the grid of loads to try: each batch size with 1, 2, 4, … calls in flight, up to the limits on bytes. */
-export function loadsFor(blockSize: number, batches = BATCHES): readonly Load[] {
+export function loadsFor(blockSize: number, batches: readonly number[] = BATCHES): readonly Load[] {
   const loads: Load[] = [];
   for (const batch of batches)
     for (let queueDepth = 1; queueDepth <= MAX_QUEUE_DEPTH; queueDepth *= 2) {
       const callBytes = batch * (blockSize + BYTES_AROUND_VALUE);
-      if (batch > 1 && callBytes > MAX_BYTES_PER_CALL) continue;
+      if (batch > batches[0]! && callBytes > MAX_BYTES_PER_CALL) continue;
       if (queueDepth === 1 || queueDepth * callBytes <= MAX_BYTES_IN_FLIGHT) loads.push({ queueDepth, batch });
     }
   return loads;
@@ -243,8 +250,8 @@ export class Tuning {
   }
 
   async #chooseLoad(): Promise<{ readonly points: readonly Point[]; readonly chosen: Point }> {
-    const { subject, goal, blockSize } = this.#options;
-    const loads = loadsFor(blockSize, isMachine(subject) ? [1] : BATCHES);
+    const { subject, goal, blockSize, batches } = this.#options;
+    const loads = loadsFor(blockSize, isMachine(subject) ? [1] : batches);
     const sweep = loads.map((load) => new Series(load));
     this.#step = () => 'trying batch sizes and queue depths';
     await this.#takeTurns(sweep, SHARES.sweep, ({ candidate, point }) => {
@@ -312,6 +319,7 @@ export class Tuning {
     const each = Math.max(this.#shortestWindow, (SHARES.confirmation * seconds) / CONFIRMATION.rounds);
     const { blocksInFlight, ...point } = load;
     let found = { choice: { point, rate: null, blocksInFlight, isKept: false } as Choice, rounds: [] as number[] };
+    let failedCalls = 0;
     for (let attempt = 0; attempt < CONFIRMATION.attempts && !found.choice.isKept; attempt += 1) {
       const rate = rounded(firstRate * CONFIRMATION.retreat ** attempt);
       const series = new Series({ ...load, rate });
@@ -321,13 +329,14 @@ export class Tuning {
         this.#readings.push(await this.#noise.sample());
         await this.#measure(series, Math.min(each, LONGEST_WINDOW_SECONDS) * SETTLING_PART, each);
       }
+      failedCalls += series.failedCalls;
       if (series.point === null) break;
       const rounds = series.throughputs;
       const confirmed = { ...series.point, throughput: mean(rounds) };
       const isKept = rounds.length === CONFIRMATION.rounds && holds(goal, rate, confirmed);
       found = { choice: { point: confirmed, rate, blocksInFlight, isKept }, rounds };
     }
-    return { ...found, confirmedSeconds: each * found.rounds.length };
+    return { ...found, failedCalls, confirmedSeconds: each * found.rounds.length };
   }
 
   /** Sets the minimum length of a window to CALLS_IN_WINDOW times `callMicros`, the latency of a call. */

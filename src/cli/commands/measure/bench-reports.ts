@@ -7,7 +7,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { pageOf } from '../../../ops/web/report-page.ts';
 import { making } from '../../../storage/file-errors.ts';
@@ -23,7 +23,7 @@ import {
 import type { BenchRun } from '../../../tools/bench/run.ts';
 import { runPageOf } from '../../../tools/bench/run-page.ts';
 import { inTurns, MIN_ROUNDS } from '../../../tools/bench/turns.ts';
-import { runCommand } from '../../../tools/cluster/command.ts';
+import { runUntil } from '../../../tools/cluster/command.ts';
 import { PROGRAM } from '../../../tools/cluster/server-process.ts';
 import {
   describeBrief,
@@ -77,6 +77,13 @@ async function read(file: string): Promise<BenchRun> {
   return run;
 }
 
+/** Rejects if the page cannot be written, or would replace one of the reports. */
+async function checkPage(html: string | undefined, reports: readonly string[]): Promise<void> {
+  if (html !== undefined && reports.some((file) => resolve(file) === resolve(html)))
+    throw badOption(`--html would replace the report ${html}; name another file`);
+  await checkWritable([html]);
+}
+
 /**
  * Returns a distinct name for each report. Uses the files' base names if those are distinct, else their paths if those
  * are distinct, and else each path with its position in the list.
@@ -113,6 +120,7 @@ const benchCompare = defineCommand({
     if (reports.length < 2) throw badOption('`bench compare` needs at least two reports');
     if (price.length > 0 && price.length !== reports.length)
       throw badOption(`--price must list ${reports.length} prices, one for each report and in the same order`);
+    await checkPage(html, reports);
     const runs = await Promise.all(reports.map(read));
     const all = namesOf(reports).map((name, at) => ({ name, run: runs[at]!, price: price.map(Number)[at] }));
     if (commonAnswers(all).length === 0)
@@ -139,7 +147,7 @@ const benchShow = defineCommand({
   },
   async run({ report, details, html }) {
     const run = await read(report!);
-    await checkWritable([html]);
+    await checkPage(html, [report!]);
     print(describeRun(run, details));
     if (html !== undefined) await making(html, writeFile(html, runPageOf(run)));
     return EXIT.done;
@@ -153,11 +161,11 @@ const benchTurns = defineCommand({
   name: 'turns',
   summary: 'measure two builds or two directories in turns, and compare them even on a busy host',
   examples: [
-    '--programs old/node_modules/.bin/scriptorium,node_modules/.bin/scriptorium --fail-below 0.8',
+    '--programs before/dist/src/cli/main.js,after/dist/src/cli/main.js --fail-below 0.8',
     '--dirs /mnt/a,/mnt/b',
   ],
   options: {
-    programs: paths({ description: 'The `scriptorium` scripts of two builds. The first is the baseline.' }),
+    programs: paths({ description: 'The file dist/src/cli/main.js of each of two builds. The first is the baseline.' }),
     dirs: paths({ description: 'Directories on two disks. The first is the baseline.' }),
     flags: text({ placeholder: 'flags', rule: 'flags of bench', test: (flags) => flags.startsWith('--') })({
       description: `The flags for each run of \`bench\`, in one argument; by default --flags='${FLAGS_OF_A_TURN}'.`,
@@ -170,6 +178,7 @@ const benchTurns = defineCommand({
   async run({ programs, dirs, flags = FLAGS_OF_A_TURN, rounds, ...shown }) {
     const given = [...programs, ...dirs];
     if (given.length !== 2 || programs.length === 1) throw badOption('give either two --programs or two --dirs');
+    for (const path of given) if (!existsSync(path)) throw badOption(`${path} does not exist`);
     await checkWritable([shown.html]);
     await using scratch = await makeScratchDirectory(tmpdir());
     const file = join(scratch.path, 'report.json');
@@ -179,19 +188,20 @@ const benchTurns = defineCommand({
       progress.update(`round ${round + 1} of ${rounds}: ${given[side]}`);
       const where = dirs.length === 0 ? [] : ['--dir', dirs[side]!];
       await rm(file, { force: true });
-      const { stderr } = await runCommand(
-        process.execPath,
+      const { stderr } = await runUntil(signal, process.execPath, [
         programs[side] ?? PROGRAM,
         'bench',
-        ...flags.split(/\s+/),
+        ...flags.trim().split(/\s+/),
         ...where,
         '--out',
         file,
-      );
+      ]);
       if (signal.aborted)
         throw new ScriptoriumError('ABORTED', 'stopped before all rounds had run, so there is no report');
-      if (!existsSync(file))
-        throw badOption(`bench has failed for ${given[side]}: ${stderr.trim().split('\n').at(-1)}`);
+      if (!existsSync(file)) {
+        progress.note(stderr.trim());
+        throw new ScriptoriumError('ABORTED', `bench wrote no report for ${given[side]}; its output is above`);
+      }
       return await read(file);
     };
     const runs = await inTurns(rounds, measure).finally(progress.end);

@@ -75,7 +75,6 @@ export const JOB_COMMAND = 'measure-job';
 interface Placed {
   readonly cluster: string | undefined;
   readonly dir: string | undefined;
-  readonly against?: readonly string[];
   readonly tls: string | undefined;
   readonly machine?: string | undefined;
   readonly machineSettings?: string | undefined;
@@ -108,9 +107,9 @@ async function findLead(fleet: Fleet): Promise<Host | null> {
 }
 
 /** Returns the host that `--load-on` names, or null without that flag. Refuses options that only work locally. */
-function namedHost({ hosts }: Fleet, { dir, against = [], loadOn: wanted }: Placed): Host | null {
-  if (dir !== undefined || against.length > 0)
-    throw badOption(`--dir and --against apply to this machine, so with a fleet they require --load-on ${HERE}`);
+function namedHost({ hosts }: Fleet, { dir, loadOn: wanted }: Placed): Host | null {
+  if (dir !== undefined)
+    throw badOption(`--dir applies to this machine, so with a fleet it requires --load-on ${HERE}`);
   const named = hosts.find(({ name }) => name === wanted) ?? null;
   if (named !== null || wanted === undefined) return named;
   throw badOption(`--load-on: the fleet has no host ${wanted}; use one of ${hosts.map(({ name }) => name).join(', ')}`);

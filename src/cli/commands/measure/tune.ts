@@ -62,6 +62,11 @@ const options = {
   journal: toggle({ description: 'Tune a DurableLog, instead of a ReplicatedLog on three nodes.' }),
   target,
   blockSize: integer({ ...BLOCK_SIZE, defaultValue: 256, maximum: MAX_ENTRY_BYTES }),
+  batch: integer({
+    description: 'Try only this number of records per call. Give 1 if your records arrive one by one.',
+    minimum: 1,
+    maximum: 10_000,
+  }),
   compressibility: loadOptions.compressibility,
   seconds: integer({
     description: 'Approximate duration. If the first answer is not confirmed, the run takes longer.',
@@ -142,6 +147,7 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
       subject,
       goal,
       blockSize,
+      batches: settings.batch === undefined ? undefined : [settings.batch],
       compressibility: settings.compressibility,
       seconds,
       signal,
@@ -170,6 +176,8 @@ export const tune = defineCommand({
       );
     if (journal && settings.machine !== undefined)
       throw badOption('--journal has no state machine: leave out --machine');
+    if (settings.machine !== undefined && (settings.batch ?? 1) > 1)
+      throw badOption('--machine has one command per call: leave out --batch');
     await checkWritable([out, html]);
     const signal = stopSignalOfMeasurement([out, html]);
     const { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning);
