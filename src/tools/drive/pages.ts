@@ -155,7 +155,7 @@ export function burnInPage(report: BurnInReport): Page {
   const isShort = verdict === 'valid' && seconds < SHORT_BURN_IN_SECONDS;
   const warnings = [
     ...(longestStallSeconds >= NOTABLE_STALL_SECONDS && verdict !== 'invalid'
-      ? [`The drive stalled: it answered nothing for ${span(longestStallSeconds)}. Every write waits that long.`]
+      ? [`The drive stalled, or this process was suspended: nothing was answered for ${span(longestStallSeconds)}.`]
       : []),
     ...doubtsAboutDrive(drive),
     ...doubtsAbout(report.noise),

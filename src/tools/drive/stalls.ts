@@ -2,6 +2,8 @@
 import { once } from 'node:events';
 
 const CHECK_MILLIS = 250;
+/** A process that was suspended, as by Ctrl+Z, has heard nothing from the drive either. It learns of that within this time. */
+const SIGNAL_MILLIS = 100;
 
 export class Stalls {
   /** The longest time between two answers so far. It includes the current silence once that is too long. */
@@ -10,9 +12,18 @@ export class Stalls {
   readonly #exceeded = new AbortController();
   readonly #timer = setInterval(() => this.#check(), CHECK_MILLIS);
   #silentSince = performance.now();
+  /** Set when a silence has reached the limit. It aborts `signal`, unless the process turns out to have been suspended. */
+  #verdict: NodeJS.Timeout | undefined;
+
+  readonly #onContinued = (): void => {
+    clearTimeout(this.#verdict);
+    this.#verdict = undefined;
+    this.#silentSince = performance.now();
+  };
 
   constructor(maxSeconds: number) {
     this.#maxSeconds = maxSeconds;
+    process.on('SIGCONT', this.#onContinued);
   }
 
   /** Aborted when a stall has reached the limit. */
@@ -21,7 +32,7 @@ export class Stalls {
   }
 
   get isTooLong(): boolean {
-    return this.signal.aborted;
+    return this.signal.aborted || this.#verdict !== undefined;
   }
 
   /** Resolves when a stall has reached the limit. */
@@ -47,6 +58,7 @@ export class Stalls {
 
   end(): void {
     clearInterval(this.#timer);
+    process.off('SIGCONT', this.#onContinued);
   }
 
   #check(): void {
@@ -56,6 +68,6 @@ export class Stalls {
 
   #record(seconds: number): void {
     this.longestSeconds = Math.max(this.longestSeconds, seconds);
-    if (seconds >= this.#maxSeconds) this.#exceeded.abort();
+    if (seconds >= this.#maxSeconds) this.#verdict ??= setTimeout(() => this.#exceeded.abort(), SIGNAL_MILLIS);
   }
 }

@@ -10,7 +10,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatCounted, formatShare } from '../../base/format.ts';
-import { median, sum } from '../../base/statistics.ts';
+import { sum } from '../../base/statistics.ts';
 import { type ProcessTimes, processorTimes } from '../../net/status/threads.ts';
 import { processTree, totalCpuSeconds } from './cpu.ts';
 import type { Latencies, Percentile } from './latencies.ts';
@@ -31,8 +31,6 @@ const SURGE = 0.15;
 const START_MILLIS = 500;
 /** A result is repeatable if the upper end of its confidence interval is less than this many times the lower end. */
 const AGREEING = 1.2;
-/** Rounds agree if their throughput varies by at most this share. */
-const SPREAD = 0.1;
 /** A rate has collapsed if it is below a gate's threshold times this factor. */
 const COLLAPSED = 0.5;
 
@@ -233,15 +231,6 @@ export function judgeRatio(
   const high = ratio * margin(dividend.range[1], divisor.range[0]);
   if (low >= threshold && !noise.baseline?.some(isNoisy)) return 'passed';
   return high < threshold && !noise.candidate?.some(isNoisy) ? 'failed' : 'too noisy';
-}
-
-/** Returns a doubt if the throughputs of several rounds of one load typically deviate too much from their median. */
-export function doubtsAboutRounds(throughputs: readonly number[]): string[] {
-  const middle = median(throughputs);
-  if (!middle) return [];
-  const spread = median(throughputs.map((throughput) => Math.abs(throughput - middle)))! / middle;
-  if (spread <= SPREAD) return [];
-  return [`The throughput varied by ${formatShare(spread)} from round to round, so another run may choose otherwise.`];
 }
 
 /** With fewer samples than these, a percentile is just the slowest call. */

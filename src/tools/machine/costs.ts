@@ -91,7 +91,7 @@ export const costTable = ({ commands, refusedShare }: MachineCosts): Table => ({
 });
 
 /** True if the state machine has refused so large a share of the calls (0 to 1) that a load says little of real use. */
-export const isMostlyRefused = (refusedShare: number): boolean => refusedShare > 0.5;
+const isMostlyRefused = (refusedShare: number): boolean => refusedShare > 0.5;
 
 /** Returns a warning if most calls were refused, because the benchmark then says little about real use. */
 export function refusalsOf({ commands, refusedShare }: MachineCosts): string[] {

@@ -75,7 +75,7 @@ export interface TuneOptions {
 }
 
 /** The answer of a tuning. */
-export interface Choice {
+interface Choice {
   /** The load, with the figures of its last confirmation. If none has run, they are the figures that chose it. */
   readonly point: Point;
   /** The entries per second that arrived during that confirmation. Null if none has run. */
