@@ -290,7 +290,8 @@ function fewSamplesOf(run: BenchRun): string[] {
 
 /** Warns of servers that stopped answering or leading during the run. */
 export function absencesOf({ steps, hardware }: BenchRun): string[] {
-  const loads = steps.map(({ utilization }) => utilization);
+  // In a run of several layers, `hardware` describes only the last.
+  const loads = steps.filter(({ load }) => load.mode === steps.at(-1)!.load.mode).map(({ utilization }) => utilization);
   return absencesIn(hardware, loads);
 }
 

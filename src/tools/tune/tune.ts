@@ -156,8 +156,9 @@ const OTHER_BLOCKS_IN_FLIGHT = [1, 16];
 const RATES = [0.8, 0.7, 0.6, 0.5, 0.4, 0.3, 0.2];
 /** A load has kept up if it has answered this share of the arrivals. */
 const KEPT_UP = 0.97;
-/** After a confirmation has failed, the next has the rate times `retreat`. */
-const CONFIRMATION = { rounds: 4, attempts: 3, retreat: 0.7 };
+const CONFIRMATION = { rounds: 4, attempts: 3 };
+/** After a confirmation has failed, the rate is multiplied by a factor within these bounds. A wider miss gives a lower factor. */
+const RETREAT = { min: 0.4, max: 0.8 };
 
 const BATCHES = [1, 8, 64, 512];
 const MAX_QUEUE_DEPTH = 4096;
@@ -320,8 +321,8 @@ export class Tuning {
     const { blocksInFlight, ...point } = load;
     let found = { choice: { point, rate: null, blocksInFlight, isKept: false } as Choice, rounds: [] as number[] };
     let failedCalls = 0;
+    let rate = firstRate;
     for (let attempt = 0; attempt < CONFIRMATION.attempts && !found.choice.isKept; attempt += 1) {
-      const rate = rounded(firstRate * CONFIRMATION.retreat ** attempt);
       const series = new Series({ ...load, rate });
       this.#step = () =>
         `confirming ${formatCount(rate)}/s with batch ${load.batch} and queue depth ${load.queueDepth}`;
@@ -335,6 +336,8 @@ export class Tuning {
       const confirmed = { ...series.point, throughput: mean(rounds) };
       const isKept = rounds.length === CONFIRMATION.rounds && holds(goal, rate, confirmed);
       found = { choice: { point: confirmed, rate, blocksInFlight, isKept }, rounds };
+      const factor = goal === null ? 1 : goal.belowMicros / confirmed.latencyMicros[goal.percentile];
+      rate = rounded(rate * Math.max(RETREAT.min, Math.min(RETREAT.max, factor)));
     }
     return { ...found, failedCalls, confirmedSeconds: each * found.rounds.length };
   }

@@ -5,7 +5,7 @@ import { Stages, stagesBetween } from '../../../src/node/worker/health/stages.ts
 import { aloneTable } from '../../../src/tools/bench/host-tables.ts';
 import { outliersOf } from '../../../src/tools/bench/outliers.ts';
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
-import { noticesOf, warningsOf } from '../../../src/tools/bench/summary.ts';
+import { absencesOf, noticesOf, warningsOf } from '../../../src/tools/bench/summary.ts';
 import type { SystemSample } from '../../../src/tools/bench/system-samples.ts';
 import { DISK, HARDWARE, madeUpRun, madeUpStep, syncsOf } from './made-up-run.ts';
 
@@ -66,6 +66,13 @@ test('a run warns of a leader or scribe that was away during one of its loads', 
     }).join();
   assert.match(without('w1'), /^w1 on vm1 was not seen to lead/);
   assert.match(without('b'), /^Scribe b did not answer/);
+});
+
+test('the steps of an earlier layer have no leader, which is no absence', async () => {
+  const run = await madeUpRun({ queueDepth: 1, callsPerSecond: 100, millis: [1] });
+  const step = run.steps[0]!;
+  const ofJournal = { ...step, load: { ...step.load, mode: 'DurableLog' }, utilization: [] };
+  assert.deepEqual(absencesOf({ ...run, steps: [ofJournal, step] }), []);
 });
 
 test('stagesBetween covers only the batches between two statuses', () => {
