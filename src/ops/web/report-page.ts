@@ -49,6 +49,8 @@ export interface Page extends Headline {
   readonly title: string;
   /** What was measured, where and when. */
   readonly subtitle: string;
+  /** A table that is the page's main result, and so stands above the charts. */
+  readonly leading?: Table | undefined;
   readonly charts: readonly Chart[];
   /** Snippets of code for the reader to copy. */
   readonly code?: readonly { readonly title: string; readonly text: string }[];
@@ -141,14 +143,14 @@ const chartOf = ({ title, unit, note, isWide }: Chart): string =>
 
 /** Returns the complete HTML of a report page. */
 export function pageOf(page: Page): string {
-  const { title, subtitle, charts, code = [], tables, summary, report } = page;
+  const { title, subtitle, leading, charts, code = [], tables, summary, report } = page;
   const sentences = summary.map((sentence) => `<li>${escaped(sentence)}</li>`).join('\n');
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escaped(title)}</title>
 <style>${inlineStyle()}</style></head><body class="report">
 <header><h1>${escaped(title)}</h1><span class="note">${textOf(subtitle)}</span></header>
 ${headlineOf(page)}
-<div class="cards">${charts.map(chartOf).join('\n')}
+<div class="cards">${leading === undefined ? '' : tableOf(leading)}${charts.map(chartOf).join('\n')}
 ${code.map((snippet) => `<section class="wide"><h2>${escaped(snippet.title)}</h2><pre>${escaped(snippet.text)}</pre></section>`).join('\n')}
 ${tables.map(tableOf).join('\n')}
 ${summary.length === 0 ? '' : `<section class="wide"><h2>In words</h2><ul class="summary">${sentences}</ul></section>`}</div>

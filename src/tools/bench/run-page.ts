@@ -203,9 +203,9 @@ export function runPageOf(run: BenchRun): string {
     title: `Benchmark${onHosts(run.hardware)}`,
     subtitle: `${[subjectOf(run), ...placeOf(run)].join('. ')}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
     ...headlineOf(run),
+    leading: resultsTable(run),
     charts: chartsOf(run),
     tables: [
-      resultsTable(run),
       othersTable(bestOf(run.steps), run),
       ...tablesOf(run).toReversed(),
       ...heavy.map((step, at) => threadsTable(step.utilization, named(step, at))),
