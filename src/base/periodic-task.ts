@@ -30,7 +30,9 @@ export class Wakeups {
   }
 }
 
+/** Lets a task rest. `isAllowed` must name every condition under which the task has work, or that work waits for REST_MILLIS. */
 export interface Rest {
+  /** The server's driver calls `wake` for each event, such as a message or a lost link. */
   readonly wakeups: Wakeups;
   /** Called after a successful run. Returns true if the task has nothing to do until the next event. */
   isAllowed(): boolean;
@@ -101,12 +103,16 @@ export class PeriodicTask {
     this.#isWoken = false;
     this.#stopListening = this.#rest?.wakeups.once(this.#wake);
     const succeeded = (): void => this.#later(!this.#isWoken && this.#rest?.isAllowed() === true);
-    const running = this.#task();
-    if (running === undefined) succeeded();
-    else
-      running.then(succeeded, (error: unknown) => {
-        this.#failed(error);
-        this.#later(false);
-      });
+    const failed = (error: unknown): void => {
+      this.#failed(error);
+      this.#later(false);
+    };
+    try {
+      const running = this.#task();
+      if (running === undefined) succeeded();
+      else running.then(succeeded).catch(failed);
+    } catch (error) {
+      failed(error);
+    }
   }
 }

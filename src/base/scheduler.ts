@@ -9,8 +9,15 @@ import type { Clock } from './clock.ts';
 
 type Timers = Pick<Clock, 'now' | 'setTimer'>;
 
-/** A wait uses the coarsest of these grids that is not longer than the wait. Each is a multiple of the next. */
+/**
+ * A wait uses the coarsest of these grids that shortens a repeated wait by at most a tenth. Each is a multiple of the next.
+ * A wait that fits no grid gets a timer of its own.
+ */
 const GRIDS_MILLIS = [500, 100];
+/** Longer waits are rare, so they gain nothing from a grid. */
+const MAX_SHARED_MILLIS = 3_600_000;
+/** Node.js may fire a timer this much too early. */
+const EARLY_MILLIS = 2;
 
 class Scheduler {
   readonly #clock: Timers;
@@ -31,7 +38,7 @@ class Scheduler {
     const now = Math.max(this.#reached, this.#clock.now() - this.#origin);
     const at = Math.floor((now + millis) / gridMillis) * gridMillis;
     const jobs = this.#due.get(at) ?? new Set();
-    const job = (): void => callback(); // one callback may be added twice
+    const job = (): void => callback(); // Each job has its own identity, even if a callback is added twice.
     this.#due.set(at, jobs.add(job));
     if (at < this.#armedFor) this.#arm();
     return () => {
@@ -50,10 +57,11 @@ class Scheduler {
     this.#cancel = this.#clock.setTimer(Math.max(0, this.#origin + at - this.#clock.now()), () => this.#run(at));
   }
 
-  /** If a job throws, the jobs after it stay due, and the next timer runs them. */
+  /** If a job throws, its error is uncaught. The jobs after it stay due, and the next timer runs them. */
   #run(at: number): void {
     const jobs = this.#due.get(at)!;
-    this.#reached = at;
+    // A test's fake timers fire long before their time, which must not delay every later job.
+    this.#reached = Math.min(at, this.#clock.now() - this.#origin + EARLY_MILLIS);
     try {
       for (const job of jobs) {
         jobs.delete(job);
@@ -75,8 +83,8 @@ const schedulers = new WeakMap<Timers, Scheduler>();
  * keeps its interval, if that is a multiple of its grid.
  */
 export function schedule(clock: Timers, millis: number, callback: () => void): () => void {
-  const gridMillis = GRIDS_MILLIS.find((grid) => grid <= millis);
-  if (gridMillis === undefined) return clock.setTimer(millis, callback);
+  const gridMillis = GRIDS_MILLIS.find((grid) => grid <= millis && millis % grid <= millis / 10);
+  if (gridMillis === undefined || millis > MAX_SHARED_MILLIS) return clock.setTimer(millis, callback);
   const scheduler = schedulers.get(clock) ?? new Scheduler(clock);
   schedulers.set(clock, scheduler);
   return scheduler.add(millis, gridMillis, callback);

@@ -33,6 +33,23 @@ test('a job keeps its interval although each timer fires a little early', () => 
   assert.deepEqual(times, [0, 499, 999, 1499]);
 });
 
+test('an interval between two points of the coarse grid keeps its length', () => {
+  const clock = new ManualClock();
+  const times: number[] = [];
+  const again = (): void => void (times.push(clock.now()) < 4 && schedule(clock, 900, again));
+  again();
+  clock.advance(3000);
+  assert.deepEqual(times, [0, 900, 1800, 2700]);
+});
+
+test('a timer that fires far too early does not delay later jobs', () => {
+  const manual = new ManualClock();
+  const clock = { now: () => 0, setTimer: (millis: number, run: () => void) => manual.setTimer(millis, run) };
+  schedule(clock, 10_000, () => schedule(clock, 500, () => {}));
+  manual.advance(10_000);
+  assert.deepEqual(manual.pending, [500]);
+});
+
 test('a cancelled job does not run, even if it is due with the job that cancels it, and leaves no timer', () => {
   const clock = new ManualClock();
   schedule(clock, 500, () => cancelSecond());
@@ -96,6 +113,12 @@ test('a task whose run has failed does not rest', async () => {
   clock.advance(1000);
   await nextTurn();
   assert.deepEqual(clock.pending, [1000]);
+});
+
+test('a task that throws at once runs again', () => {
+  const { clock, times } = restingTask(() => assert.fail('broken'));
+  clock.advance(2000);
+  assert.deepEqual(times, [1000, 2000]);
 });
 
 test('no event wakes a stopped task', () => {

@@ -43,7 +43,7 @@ const SHORTAGES: readonly string[] = ['NO_SPACE', 'RESOURCE_EXHAUSTED'];
 const REFUSED_REPAIR: ReadonlySet<string> = new Set(['BAD_OPTION', 'BAD_BATCH', 'OVERLOADED', ...SHORTAGES]);
 
 /**
- * The driver renews a grant this many times per election timeout of the leader. A grant that is not renewed expires
+ * The driver renews a grant this many times per election timeout of a busy leader. A grant that is not renewed expires
  * after that timeout. Without this expiry, the fast path would keep answering for a scribe whose event loop hangs.
  */
 const RENEWALS_IN_TIMEOUT = 3;
@@ -99,6 +99,8 @@ export class ScribeDriver {
   /** How long the current grant lasts without a renewal; null if there is no grant. */
   #grantedMillis: number | null = null;
   #renewedAt = 0;
+  /** The length of the grant for which the pending renewal was scheduled. */
+  #renewalForMillis = 0;
   #cancelRenewal: (() => void) | null = null;
   #whyNoFastPath: string | null = null;
   /** The configuration that was current at the last call of `#wantPeers`; null before the first call. */
@@ -202,7 +204,11 @@ export class ScribeDriver {
     const { clock, timing } = this.#options;
     // The longer timeout of an idle leader needs no greater margin than the usual timeout.
     const marginMillis = Math.min(grantedMillis, timing.electionTimeoutMinMillis) * (1 - 1 / RENEWALS_IN_TIMEOUT);
-    this.#cancelRenewal ??= schedule(clock, Math.round(grantedMillis - marginMillis), () => {
+    // A renewal stays pending across grants. But that of an idle leader's grant would come too late for a shorter grant.
+    if (this.#cancelRenewal !== null && grantedMillis >= this.#renewalForMillis) return;
+    this.#cancelRenewal?.();
+    this.#renewalForMillis = grantedMillis;
+    this.#cancelRenewal = schedule(clock, Math.round(grantedMillis - marginMillis), () => {
       this.#cancelRenewal = null;
       // An idle leader announces a longer timeout, and its grant then needs fewer renewals.
       this.#grantedMillis &&= this.#core.following?.leaderTimeoutMillis ?? this.#grantedMillis;

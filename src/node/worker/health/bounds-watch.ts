@@ -9,6 +9,7 @@
 
 import { type Bound, BoundAlarms, type BoundKind, type BoundUse } from '../../../base/alarms/bounds.ts';
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
+import { systemClock } from '../../../base/clock.ts';
 import { checkArgument } from '../../../base/options.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
 import { FULL_SHARE } from '../../../core/limits.ts';
@@ -53,6 +54,8 @@ export class BoundsWatch {
   #idlePolls = 0;
   /** True if the next poll may wait for an event. */
   #isAtRest = false;
+  /** The earliest time at which a resting job measures the state again. */
+  #nextAtRest = 0;
   /** The share of its memory that the state needed at each of the last polls. */
   #memoryShares: readonly number[] = [];
   /** The use of DEPLOY_MEMORY at each of the last polls. */
@@ -89,7 +92,10 @@ export class BoundsWatch {
     this.#workerAlarms.update(this.#ofWorker);
     const index = driver.applied;
     this.#idlePolls = index === this.#measuredIndex ? this.#idlePolls + 1 : 0;
-    if (this.#idlePolls % IDLE_POLLS === 0 || this.#isAtRest) {
+    // At rest, polls are rare unless reads wake this job. So the time decides then, and not the number of polls.
+    const isDue = this.#isAtRest ? systemClock.now() >= this.#nextAtRest : this.#idlePolls % IDLE_POLLS === 0;
+    if (isDue || this.#idlePolls === 0) {
+      this.#nextAtRest = systemClock.now() + (IDLE_POLLS - 1) * POLL_MILLIS;
       await this.#measureState();
       this.#measuredIndex = index;
     }
