@@ -18,7 +18,7 @@ test('the commands of README.md print what it says', async () => {
   await walkThrough('README.md', folder, await reservePortBlock(), (script) => script.replace(/^npm .*$/gm, ''));
 });
 
-test('the store of `new --log` is the store of the guide', () => {
+test('the store of `new --store` is the store of the guide', () => {
   const written = readFileSync(join(ROOT, 'examples/log-starter/durable-map.ts'), 'utf8');
   assert.equal(written.replace(/.*\n/, '// durable-map.ts\n'), fileOn('guides/replicated-log.md', 'durable-map.ts'));
 });

@@ -89,7 +89,7 @@ async function useStarter(context: TestContext): Promise<void> {
 }
 
 async function useLogStarter(): Promise<void> {
-  execFileSync('sh', ['-ec', withTarball(blockOn('install', '--log'))], { cwd: scratch, env });
+  execFileSync('sh', ['-ec', withTarball(blockOn('install', '--store'))], { cwd: scratch, env });
   const project = join(scratch, 'my-store');
   const basePort = await reservePortBlock();
   for (const file of ['cluster.ts', 'server.ts'].map((name) => join(project, name)))
@@ -166,7 +166,7 @@ async function runCounters(context: TestContext): Promise<void> {
 const WALK_THROUGHS: Readonly<Record<string, (context: TestContext) => Promise<void> | void>> = {
   'the tutorial does what it says with the installed package': followTutorial,
   'the project of `scriptorium new` does what its README says': useStarter,
-  'the project of `scriptorium new --log` does what its README says': useLogStarter,
+  'the project of `scriptorium new --store` does what its README says': useLogStarter,
   "the manual's commands make a project from the tarball, test it, and measure its coverage": measureCoverage,
   'three copies of the counter example lose no write through kills, a lost disk and a rolling restart': runCounters,
 };

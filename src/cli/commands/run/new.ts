@@ -89,17 +89,17 @@ async function writeProject(directory: string, { folder, libraries }: typeof STA
 
 export const newProject = defineCommand({
   name: 'new',
-  examples: ['my-service', 'my-store --log'],
+  examples: ['my-service', 'my-store --store'],
   operands: ['directory'],
   options: {
     directory: directoryPath({
       description: 'Where to write the project: a new or empty directory.',
       defaultValue: '',
     }),
-    log: toggle({ description: 'Write a store on the replicated log, instead of a service with a state machine.' }),
+    store: toggle({ description: 'Write a store on the replicated log, instead of a service with a state machine.' }),
   },
-  async run({ directory, log }) {
-    const starter = STARTERS[log ? 'log' : 'machine'];
+  async run({ directory, store }) {
+    const starter = STARTERS[store ? 'log' : 'machine'];
     if (!existsSync(EXAMPLES)) throw badOption('this installation has no examples; run `new` from the npm package');
     await making(directory, mkdir(directory, { recursive: true }));
     if ((await readdir(directory)).some((name) => name !== '.git'))
