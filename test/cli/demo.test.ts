@@ -18,12 +18,12 @@ test('demo loses no write when it kills the leader, and removes its cluster', { 
     String(await reservePortBlock()),
   );
   assert.equal(code, 0, stdout + stderr);
-  assert.match(stderr, /kill -9 \d+ \(node \w+, the leader\)/);
+  assert.match(stderr, /kill -9 \d+ \(node \S+, the leader\)/);
   const countOf = (name: string): number =>
     Number(new RegExp(`^${name} +([\\d,]+)$`, 'm').exec(stdout)?.[1]?.replaceAll(',', ''));
   assert.ok(countOf('acknowledged') > 0);
   assert.equal(countOf('read back'), countOf('acknowledged'));
-  const [, killed, leads] = /leader (\w+) killed, (\w+) leads/.exec(stdout)!;
+  const [, killed, leads] = /leader (\S+) killed, (\S+) leads/.exec(stdout)!;
   assert.notEqual(leads, killed);
   assert.deepEqual(
     left().filter((name) => !before.includes(name)),

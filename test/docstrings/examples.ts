@@ -44,7 +44,7 @@ const ALL = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }
   .sort()
   .flatMap(examplesIn);
 
-export const JOURNAL_EXAMPLES = ALL.filter(({ file }) => file.startsWith('storage/'));
+export const JOURNAL_EXAMPLES = ALL.filter(({ file }) => /^(storage\/|base\/call-window)/.test(file));
 export const CLUSTER_EXAMPLES = ALL.filter((example) => !JOURNAL_EXAMPLES.includes(example));
 
 /** Fails if a test has special rules for an example that no longer exists. */

@@ -37,6 +37,7 @@ const COPIED = [
   'base/keep-shape.js',
   'base/shortage.js',
   'base/unpinned.js',
+  'base/scheduler.js',
   'base/wake-timer.js',
   'node/machine/code.js',
   'node/machine/tasks.js',

@@ -225,7 +225,7 @@ for (const [name, change, expected] of [
       settings: [{ blocksInFlight: 16, ratio: { median: 1.5, min: 1.3, max: 1.6 } }],
       choice: { ...QUIET.choice, blocksInFlight: 16 },
     },
-    /gave 1\.50 ×.*DurableLog\.open\(\{ directory, blocksInFlight: 16 \}\)/,
+    /gave 1\.50 ×.*DurableLog\.open\(\{ directory, create: true, blocksInFlight: 16 \}\)/,
   ],
 ] satisfies [string, Partial<TuneReport>, RegExp][])
   test(`the terminal and the page both tell of ${name}`, () => {
