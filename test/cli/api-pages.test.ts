@@ -16,7 +16,7 @@ import { Client, type ClusterFile, committedCommands, isScriptoriumError } from 
 import { type AdminServer, readClusterFile, ScriptoriumError, serveAdmin, type WorkerNode } from 'scriptorium';
 import { deleteMachine, listMachines, setMachineQuota, shardOf } from 'scriptorium';
 import { planRollback, rollBack, serveStreams, startWorker, type StreamsPort } from 'scriptorium';
-import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
+import { CallWindow, DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
 import { ${namesOnlyIn(service)}, type Engine, type ServiceFactory } from 'scriptorium/service';
 declare const socket: import('node:net').Socket, engine: Engine;

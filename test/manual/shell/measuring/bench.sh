@@ -22,8 +22,7 @@ block operating/tuning 'bench --machine' "$short"
 prints '"unit"' block reference/report-formats 'jq' "$short"
 (unset SCRIPTORIUM_BENCH_{SECONDS,WARMUP_SECONDS} && block guides/benchmarking '--sustain' 's/30/0.1 --block-size 256/')
 # A build is compared with itself, and may differ from itself by any amount.
-ln -s . before
-block guides/benchmarking 'bench turns' "s/--fail-below.*/--rounds 6 --flags='--workload journal --queue-depth 8'/"
+block guides/benchmarking 'bench turns' "s|--programs.*|--programs \$HOME/\$program,\$HOME/\$program --rounds 6 --flags='--workload journal --queue-depth 8'|"
 
 export PEERS=a:7101
 unset SCRIPTORIUM_BENCH_SCRIBE_COUNT
