@@ -51,7 +51,10 @@ export class Readiness {
   start(wasReady = (): void => {}, events?: Rest): void {
     const rest = events && { ...events, isAllowed: () => events.isAllowed() && this.#isSettled };
     const poll = (): void => this.#poll(wasReady);
-    this.#polls = new PeriodicTask(POLL_MILLIS, poll, () => {}, { rest, clock: this.#clock });
+    const crash = (bug: unknown): never => {
+      throw bug;
+    };
+    this.#polls = new PeriodicTask(POLL_MILLIS, poll, crash, { rest, clock: this.#clock });
   }
 
   stop(): void {
