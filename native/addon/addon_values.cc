@@ -398,6 +398,7 @@ Result<FastPath::Grant> ToGrant(const Napi::Value& value) {
                         .durable = number(given, "durable"),
                         .acknowledged = number(given, "acknowledged"),
                         .commit = number(given, "commit"),
+                        .saved_commit = number(given, "savedCommit"),
                         .round = number(given, "round"),
                         .fsync_micros = number(given, "fsyncMicros"),
                         .lease_millis = number(given, "leaseMillis"),
@@ -427,6 +428,7 @@ Napi::Object ToObject(Napi::Env env, const FastPath::Progress& progress) {
   object["durableWriteSequence"] = ToNumber(env, progress.durable_write_sequence);
   object["acknowledged"] = ToNumber(env, progress.acknowledged);
   object["commit"] = ToNumber(env, progress.commit);
+  object["savedCommit"] = ToNumber(env, progress.saved_commit);
   object["round"] = ToNumber(env, progress.round);
   object["fsyncMicros"] = ToNumber(env, progress.fsync_micros);
   object["appendedBytes"] = ToNumber(env, progress.appended_bytes);

@@ -89,12 +89,14 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   state_.round = std::max(state_.round, Load<uint64_t>(&frame[kRound]));
   // The leader sets the echo flag to ask for an immediate reply, for example to confirm a read.
   const bool is_echo = frame[kEcho] == 1;
-  if (const uint64_t commit = std::min(contact_->commit, *tail); commit > state_.commit) {
-    state_.commit = commit;
-    SCRIPTORIUM_ASSERT(state_.commit <= state_.tail, "the commit index never advances beyond the log");
-    // Save the commit index, unless this append only confirms a read: a read must not cause a disk write. If the
-    // journal has no space for the commit index, continue without saving it, because the saved index is only a hint.
-    const uint64_t write_sequence = batches.empty() && is_echo ? 0 : effects_.SaveCommitHint(commit, state_.term);
+  state_.commit = std::max(state_.commit, std::min(contact_->commit, *tail));
+  SCRIPTORIUM_ASSERT(state_.commit <= state_.tail, "the commit index never advances beyond the log");
+  // A read must not cause a disk write. So an append that only confirms a read leaves the commit index to be saved by
+  // the next heartbeat or batch. If the journal has no space, continue without saving: the saved index is only a hint.
+  const bool only_confirms_read = batches.empty() && is_echo;
+  if (state_.commit > state_.saved_commit && !only_confirms_read) {
+    state_.saved_commit = state_.commit;
+    const uint64_t write_sequence = effects_.SaveCommitHint(state_.commit, state_.term);
     if (write_sequence != 0) unfinished_.push_back({write_sequence, *tail});
   }
   if (batches.empty() || is_echo) Reply();
@@ -181,6 +183,7 @@ FastPath::Progress FastPath::Report(double now_millis) {
           .durable_write_sequence = durable_write_sequence_,
           .acknowledged = state_.acknowledged,
           .commit = state_.commit,
+          .saved_commit = state_.saved_commit,
           .round = state_.round,
           .fsync_micros = state_.fsync_micros,
           .appended_bytes = std::exchange(appended_bytes_, 0),

@@ -46,6 +46,7 @@ class FastPath {
     uint64_t durable;                     // Last index that is durable.
     uint64_t acknowledged;                // Highest index that the scribe has reported to the leader as durable.
     uint64_t commit;
+    uint64_t saved_commit;          // The highest commit index that was given to the journal.
     uint64_t round;                 // The leader's newest ReadIndex round, which each reply repeats.
     uint64_t fsync_micros;          // How long the last sync took. Replies report it to the leader.
     uint64_t lease_millis;          // Length of the lease that each reply promises to the leader.
@@ -69,6 +70,7 @@ class FastPath {
     uint64_t durable_write_sequence;
     uint64_t acknowledged;
     uint64_t commit;
+    uint64_t saved_commit;
     uint64_t round;
     uint64_t fsync_micros;
     uint64_t appended_bytes;

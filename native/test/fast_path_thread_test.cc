@@ -88,6 +88,7 @@ void Absorb(const FastPath::Progress& progress, FastPath::Grant* grant) {
                 [&](const auto& write) { return write.write_sequence <= progress.durable_write_sequence; });
   grant->acknowledged = progress.acknowledged;
   grant->commit = progress.commit;
+  grant->saved_commit = progress.saved_commit;
 }
 
 // A sublog with one entry, whose grant has begun. The test writes to `leader_descriptor`, and must close it.

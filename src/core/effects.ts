@@ -285,6 +285,8 @@ export interface FastPathGrant {
   /** The highest index that the scribe has reported to the leader as durable. */
   readonly acknowledged: number;
   readonly commit: number;
+  /** The highest commit index that was given to the journal. */
+  readonly savedCommit: number;
   /** The number of the leader's newest ReadIndex round. Replies repeat it, to confirm that the leader still leads. */
   readonly round: number;
   readonly fsyncMicros: number;
@@ -296,7 +298,8 @@ export interface FastPathGrant {
 }
 
 /** What the fast path has done since its last report. */
-export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | 'commit' | 'round' | 'fsyncMicros'> {
+export interface FastPathProgress
+  extends Pick<FastPathGrant, 'acknowledged' | 'commit' | 'savedCommit' | 'round' | 'fsyncMicros'> {
   /** The new journal writes, oldest first. If several are already durable, only the last of those is listed. */
   readonly writes: readonly FastPathWrite[];
   readonly durableWriteSequence: number;

@@ -12,7 +12,7 @@ namespace scriptorium::test {
 
 // A grant to a scribe whose whole log is durable, committed and acknowledged. The leader's incarnation is all zeros.
 inline FastPath::Grant QuietGrant(uint64_t term, uint64_t tail) {
-  return {term, {}, tail, tail, tail, tail, 0, 0, 0, 300, {}};
+  return {term, {}, tail, tail, tail, tail, tail, 0, 0, 0, 300, {}};
 }
 
 inline void SealHead(std::span<uint8_t> frame) {

@@ -90,6 +90,8 @@ export class ScribeCore {
    * lies beyond the end of the log only if the disk has lost entries.
    */
   #commit: EntryId;
+  /** The highest commit index that was given to the journal. A restart forgets what `#commit` has gained since. */
+  #savedCommit: Index;
   /** Vote requests that wait until no writes are in progress (R4). Oldest first, one per candidate. */
   #waitingVotes: { from: PeerKey; request: VoteRequest | TransferVoteRequest }[] = [];
   /** The highest index acknowledged to the current leader, or 0. Kept to avoid repeating an acknowledgement. */
@@ -117,6 +119,7 @@ export class ScribeCore {
     this.#currentLeader = new CurrentLeader(options, start.hardState.term, now);
     this.#maxLeaseMillis = options.maxLeaseMillis;
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
+    this.#savedCommit = this.#commit.index;
     this.#now = now;
     // Drop the entries that the stored snapshot covers, because a crash may have left them in the log. The scribe has
     // already accepted this snapshot, so no further check is needed.
@@ -233,6 +236,7 @@ export class ScribeCore {
       durable: this.#log.durableTail.index,
       acknowledged: this.#acknowledged,
       commit: this.#commit.index,
+      savedCommit: this.#savedCommit,
       round: leader.round,
       fsyncMicros: this.#fsyncMicros,
       leaseMillis: leader.leaseMillis,
@@ -261,6 +265,7 @@ export class ScribeCore {
     if (heard !== null)
       this.#currentLeader.messageReceived(leader, { ...heard, term, round, leaseMillis }, now - heard.silentMillis);
     this.#commit = { index: progress.commit, term };
+    this.#savedCommit = progress.savedCommit;
     this.#acknowledged = progress.acknowledged;
     this.#fsyncMicros = progress.fsyncMicros;
   }
@@ -561,11 +566,13 @@ export class ScribeCore {
   /** Raises the commit index to the leader's, but not beyond the last entry that is known to match the leader's log. */
   #learnCommit(leader: Leader, message: Pick<Append, 'commit' | 'echo'>, hasNewBatches: boolean): void {
     const commit = Math.min(message.commit, leader.matched.index);
-    if (commit <= this.#commit.index) return;
-    this.#commit = this.#log.terms.idAt(commit);
-    // Save the commit index on disk, unless the append only asks for an immediate reply (`echo`). The leader sends such
-    // appends to confirm its leadership for a read, and a read must not cause a disk write.
-    if (hasNewBatches || !message.echo) this.#log.saveCommitHint(this.#commit);
+    if (commit > this.#commit.index) this.#commit = this.#log.terms.idAt(commit);
+    // A read must not cause a disk write. So an append that only confirms a read (`echo`) leaves the commit index to be
+    // saved by the next heartbeat or batch.
+    const onlyConfirmsRead = message.echo && !hasNewBatches;
+    if (this.#commit.index === this.#savedCommit || onlyConfirmsRead) return;
+    this.#savedCommit = this.#commit.index;
+    this.#log.saveCommitHint(this.#commit);
   }
 
   /**

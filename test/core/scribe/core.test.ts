@@ -218,6 +218,15 @@ describe('a scribe', () => {
     ]);
   });
 
+  test('R31: saves a commit index that it learned from the confirmation of a read, with the next heartbeat', () => {
+    const bench = new Bench(1, [1, 1]);
+    const saved = (echo: boolean): unknown =>
+      bench.receive('worker:v1', appendOf(1, at(2, 1), { commit: 2, echo })).persists;
+    assert.deepEqual(saved(true), [], 'a read causes no write');
+    assert.deepEqual(saved(false), [{ kind: 'commitHint', commit: at(2, 1) }]);
+    assert.deepEqual(saved(false), []);
+  });
+
   test('N05: limits the size of a read, however much the reader asks for', () => {
     const bench = new Bench(1, [1, 1]);
     const read = { kind: 'read', request: 1, prev: at(0, 0), asOf: null, maxBytes: 2 ** 32 - 1 } as const;

@@ -62,7 +62,16 @@ async function lend(context: TestContext, scribe: End): Promise<Journal> {
 
 /** Starts the fast path for a log that has one durable entry. */
 function grantTo(journal: Journal, sublog: number, scribe: End): void {
-  const grant = { ...LEADER, tail: 1, durable: 1, acknowledged: 1, commit: 1, fsyncMicros: 0, maxLeaseMillis: 0 };
+  const grant = {
+    ...LEADER,
+    tail: 1,
+    durable: 1,
+    acknowledged: 1,
+    commit: 1,
+    savedCommit: 1,
+    fsyncMicros: 0,
+    maxLeaseMillis: 0,
+  };
   const revoke = (): void => void journal.revokeFastPath(sublog);
   assert.ok(journal.grantFastPath(sublog, scribe.link!.native!, { ...grant, unfinished: [] }, HOUR_MILLIS, 0, revoke));
 }

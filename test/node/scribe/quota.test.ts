@@ -72,7 +72,7 @@ test('commands leave room for the next snapshot, but a few always pass unless th
 });
 
 test('the fast path stores the append that uses up the quota, and no later append', () => {
-  const leader = { term: 1, incarnation: 'a'.repeat(32), commit: 1, round: 0, leaseMillis: 0 };
+  const leader = { term: 1, incarnation: 'a'.repeat(32), commit: 1, savedCommit: 1, round: 0, leaseMillis: 0 };
   const log = { tail: 1, durable: 1, acknowledged: 1, unfinished: [] };
   const grant = { ...leader, ...log, fsyncMicros: 0, maxLeaseMillis: 0, quotaBytes: 1500 };
   const fastPath = new SteppedFastPath(() => 0);
