@@ -1,16 +1,11 @@
 /** `CallWindow`, with which a program holds the queue depth that `scriptorium tune` has advised. */
+import { Semaphore } from './concurrency.ts';
 import { checkArgument, FUNCTION, integer, rule } from './options.ts';
 
 const SOURCE = rule(
   'an iterable or an async iterable',
   (value) => typeof value === 'object' && value !== null && (Symbol.iterator in value || Symbol.asyncIterator in value),
 );
-
-/** A call that waits for room. The waiting calls form a linked list, so that a long queue costs no more for each call. */
-interface Waiting {
-  begin(): Promise<void>;
-  next: Waiting | null;
-}
 
 /**
  * Limits how many calls are in flight. With too few, a log has nothing to batch. With too many, the calls only wait longer.
@@ -21,10 +16,7 @@ interface Waiting {
  * await window.forEach([[Buffer.from('a')], [Buffer.from('b')]], (entries) => log.appendBatch(entries));
  */
 export class CallWindow {
-  #room: number;
-  #waiting = 0;
-  #first: Waiting | null = null;
-  #last: Waiting | null = null;
+  readonly #room: Semaphore;
 
   /**
    * @param queueDepth - The most calls that may be in flight, at least 1.
@@ -32,12 +24,12 @@ export class CallWindow {
    */
   constructor(queueDepth: number) {
     checkArgument('queueDepth', queueDepth, integer(1));
-    this.#room = queueDepth;
+    this.#room = new Semaphore(queueDepth);
   }
 
   /** How many calls wait for room. They wait in memory, so a service should refuse requests while there are many. */
   get waiting(): number {
-    return this.#waiting;
+    return this.#room.waiting;
   }
 
   /**
@@ -46,36 +38,9 @@ export class CallWindow {
    * @example const index = await new CallWindow(256).run(() => log.append(Buffer.from('order 1')));
    * @throws Any error of `call`; BAD_OPTION.
    */
-  run<Result>(call: () => Promise<Result>): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      checkArgument('call', call, FUNCTION);
-      const begin = async (): Promise<void> => {
-        try {
-          resolve(await call());
-        } catch (error) {
-          reject(error);
-        }
-      };
-      const added = { begin, next: null };
-      if (this.#last === null) this.#first = added;
-      else this.#last.next = added;
-      this.#last = added;
-      this.#waiting += 1;
-      this.#beginNext();
-    });
-  }
-
-  #beginNext(): void {
-    const first = this.#first;
-    if (first === null || this.#room === 0) return;
-    this.#first = first.next;
-    if (this.#first === null) this.#last = null;
-    this.#waiting -= 1;
-    this.#room -= 1;
-    void first.begin().then(() => {
-      this.#room += 1;
-      this.#beginNext();
-    });
+  async run<Result>(call: () => Promise<Result>): Promise<Result> {
+    checkArgument('call', call, FUNCTION);
+    return await this.#room.run(1, call);
   }
 
   /**

@@ -7,13 +7,22 @@ export async function allEnded<T>(promises: readonly Promise<T>[]): Promise<T[]>
   return await Promise.all(promises);
 }
 
+/** Work that waits for a permit. The waiters form a linked list, so that a long queue costs no more for each. */
+interface Waiter {
+  /** Null if the wait was aborted. */
+  admit: (() => void) | null;
+  next: Waiter | null;
+}
+
 /**
  * A weighted semaphore, which limits how much work runs at once. Waiting work starts in the order of the calls.
  * @throws `run` rethrows the error of its work.
  */
 export class Semaphore {
   #free: number;
-  readonly #waiting = new Set<() => void>();
+  #waiting = 0;
+  #first: Waiter | null = null;
+  #last: Waiter | null = null;
 
   constructor(permits: number) {
     this.#free = permits;
@@ -21,7 +30,12 @@ export class Semaphore {
 
   /** True if `run` would start its work without waiting. */
   get isFree(): boolean {
-    return this.#free > 0;
+    return this.#free > 0 && this.#waiting === 0;
+  }
+
+  /** How many calls of `run` have not started their work yet. */
+  get waiting(): number {
+    return this.#waiting;
   }
 
   /**
@@ -31,32 +45,49 @@ export class Semaphore {
    */
   async run<T>(weight: number, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
-    if (this.#free > 0) this.#free -= weight;
-    else await this.#turn(weight, signal);
+    if (this.isFree) this.#free -= weight;
+    else {
+      // A call counts as waiting until it resumes, so that no new call overtakes it in between.
+      this.#waiting += 1;
+      try {
+        await this.#turn(weight, signal);
+      } finally {
+        this.#waiting -= 1;
+      }
+    }
     try {
       return await work();
     } finally {
       this.#free += weight;
-      for (const begin of this.#waiting) {
-        if (this.#free <= 0) break;
-        begin();
-      }
+      this.#admitWaiters();
     }
   }
 
   #turn(weight: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
-      const begin = (): void => {
-        this.#waiting.delete(begin);
+      const admit = (): void => {
         this.#free -= weight;
         cancel();
         resolve();
       };
+      const waiter: Waiter = { admit, next: null };
       const cancel = onAbort(signal, () => {
-        this.#waiting.delete(begin);
+        waiter.admit = null;
         reject(signal?.reason);
       });
-      this.#waiting.add(begin);
+      if (this.#last === null) this.#first = waiter;
+      else this.#last.next = waiter;
+      this.#last = waiter;
+      this.#admitWaiters();
     });
+  }
+
+  #admitWaiters(): void {
+    while (this.#first !== null && this.#free > 0) {
+      const { admit, next } = this.#first;
+      this.#first = next;
+      admit?.();
+    }
+    if (this.#first === null) this.#last = null;
   }
 }

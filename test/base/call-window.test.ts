@@ -1,5 +1,6 @@
 /** Tests `CallWindow` with calls that end only when the test says so. */
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 import { nextTurn } from '../../src/base/clock.ts';
 import { CallWindow } from '../../src/journal.ts';
@@ -59,6 +60,13 @@ test('a call never overtakes a call that has waited, in whichever microtask it c
     await nextTurn();
     assert.deepEqual(items(), [1, 2, 3, 4]);
   }
+});
+
+test('a call that has waited runs in the asynchronous context of its own caller', async () => {
+  const request = new AsyncLocalStorage<number>();
+  const window = new CallWindow(1);
+  const seen = [1, 2, 3].map((id) => request.run(id, () => window.run(async () => request.getStore())));
+  assert.deepEqual(await Promise.all(seen), [1, 2, 3]);
 });
 
 test('a producer reports a failure while its source has no item to give', async () => {
