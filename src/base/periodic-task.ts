@@ -60,7 +60,7 @@ export class PeriodicTask {
 
   /**
    * Each run starts at most `millis` after the end of the last, and up to half a second sooner, so that the tasks of a
-   * thread wake it together. If a run rejects, `failed` gets the error, and the runs continue.
+   * thread wake it together. If a run rejects, `failed` gets the error. The runs continue unless `failed` throws.
    */
   constructor(millis: number, task: () => Promise<void>, failed: (error: unknown) => void);
   /** @internal */

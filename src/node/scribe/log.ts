@@ -454,6 +454,7 @@ export class ScribeLog implements HostedLog {
     const { identity, directory, metrics } = this.#host;
     return new WorkerSearch({
       access: this.#access,
+      alarms: metrics.alarms,
       rest: this.#rest,
       storageUuid: identity.storageUuid,
       address: () => this.#host.reachedAt,

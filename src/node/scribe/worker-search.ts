@@ -4,7 +4,9 @@
  * knew before the move. The leader then writes the new address into the configuration, which ends the search.
  */
 
-import { PeriodicTask, type Rest } from '../../base/periodic-task.ts';
+import type { Alarms } from '../../base/alarms/alarms.ts';
+import { periodicJob } from '../../base/alarms/periodic-job.ts';
+import type { PeriodicTask, Rest } from '../../base/periodic-task.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { LoggedConfiguration, StorageUuid, WorkerIdentity } from '../../core/types.ts';
 import { Peers } from '../../net/rpc/peers.ts';
@@ -20,6 +22,7 @@ const POLLS_BEFORE_SEARCH = 5;
 
 export interface Searching {
   readonly access: Access;
+  readonly alarms: Alarms;
   /** Allows a rest only while this scribe hears from a leader. */
   readonly rest: Rest;
   readonly storageUuid: StorageUuid;
@@ -52,13 +55,9 @@ export class WorkerSearch {
 
   /** Starts polling. Call this once the port is open, because only then is the scribe's own address known. */
   start(): void {
-    const { rest } = this.#searching;
-    this.#polls = new PeriodicTask(
-      POLL_MILLIS,
-      () => this.#poll(),
-      () => {},
-      { rest },
-    );
+    const { alarms, rest } = this.#searching;
+    const failure = 'the scribe cannot search for the workers';
+    this.#polls = periodicJob(alarms, failure, POLL_MILLIS, () => this.#poll(), rest);
   }
 
   stop(): void {

@@ -59,6 +59,8 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
   let driver: ScribeDriver;
   let sent: { readonly to: PeerKey; readonly message: Message }[];
   let failure: unknown;
+  let clock: ManualClock;
+  let renewals: number;
   /** The leader's link, if the fast path may have it. */
   let lendable: NativeLink | null;
   /** The kind of each message that was sent while the fast path had the leader's link. */
@@ -81,6 +83,8 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
     store = new Store();
     sent = [];
     failure = null;
+    clock = new ManualClock();
+    renewals = 0;
     lendable = null;
     sentWhileLent = [];
     driver = new ScribeDriver({
@@ -97,13 +101,20 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
         configurations: [{ id: at(1, 1), configuration }],
       },
       timing: { electionTimeoutMinMillis: 150, maxLeaseMillis: 0, presumedLeaseMillis: 0 },
-      clock: new ManualClock(),
+      clock,
       send(to, message) {
         if (driver.isGranted) sentWhileLent.push(message.kind);
         return sent.push({ to, message }) > 0;
       },
       fastPath: {
-        store: { grantFastPath: () => true, renewFastPath: () => null, revokeFastPath: () => null },
+        store: {
+          grantFastPath: () => true,
+          renewFastPath() {
+            renewals += 1;
+            return null;
+          },
+          revokeFastPath: () => null,
+        },
         linkTo: () => lendable,
         synced() {},
         moved() {},
@@ -136,6 +147,15 @@ describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
     assert.deepEqual(wasLent, [true]);
     read.mock.calls[0]?.arguments[1]?.([batch(3, 1)]);
     assert.deepEqual(sentWhileLent, ['readReply']);
+  });
+
+  test("renews the short grant of a busy leader in time, although an idle leader's renewal was pending", () => {
+    lendable = {} as NativeLink;
+    for (const leaderTimeoutMillis of [2000, 150])
+      receive(LEADER, appendOf(1, at(4, 1), { commit: 4, leaderTimeoutMillis }));
+    renewals = 0;
+    clock.advance(149);
+    assert.ok(renewals > 0);
   });
 
   test('R30: stops and sends nothing more when the store fails', () => {
