@@ -224,6 +224,12 @@ function countsOf({ raised, kinds }: ClusterHealth): readonly MetricSample[] {
   return [...counts.values()];
 }
 
+/** Without a leader nobody reports the cluster's alarms. So each worker that knows of no leader reports this one. */
+const NO_LEADER: MetricSample = {
+  labels: { code: 'no-leader', severity: DERIVED_ALARMS['no-leader'].severity },
+  value: 1,
+};
+
 /** Returns the metrics of a worker. `certificate` is null without TLS, and `health` is null unless the worker leads. */
 export function workerMetrics(
   status: WorkerStatus,
@@ -286,8 +292,8 @@ export function workerMetrics(
     ),
     gauge(
       'scriptorium_alarms',
-      'Alarms in the whole cluster, by code and severity. Only on the leader.',
-      health === null ? [] : countsOf(health),
+      'Alarms in the whole cluster, by code and severity. Only on the leader, except for `no-leader`.',
+      health !== null ? countsOf(health) : status.leader === null ? [NO_LEADER] : [],
     ),
     gauge(
       'scriptorium_failure_tolerance',

@@ -13,6 +13,7 @@ import { Durations } from '../../../src/base/durations.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { histogram } from '../../../src/net/status/histogram.ts';
 import { gauge } from '../../../src/net/status/services.ts';
+import type { WorkerStatus } from '../../../src/net/status/status.ts';
 import { ScribeMetrics } from '../../../src/node/scribe/metrics.ts';
 import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
 import { merged } from '../../../src/ops/admin/exposition.ts';
@@ -84,6 +85,19 @@ describe('the metrics', () => {
       [['no-quorum', 1]],
     );
     assert.equal(samples.find(({ labels }) => labels.code === 'failing-flush')?.value, 0);
+  });
+
+  test('report the lack of a leader from each worker that knows of none', () => {
+    const alarmsOf = (leader: WorkerStatus['leader']): unknown =>
+      workerMetrics(
+        madeUpWorker({ role: 'learner', leader }),
+        new WorkerMetrics(new ManualClock()),
+        null,
+        null,
+        [],
+      ).find(({ name }) => name === 'scriptorium_alarms')!.samples;
+    assert.deepEqual(alarmsOf(null), [{ labels: { code: 'no-leader', severity: 'bad' }, value: 1 }]);
+    assert.deepEqual(alarmsOf({ workerId: 'w', address: 'w:1' }), []);
   });
 
   test('match the list in metrics.md in name, type and help text', () => {
