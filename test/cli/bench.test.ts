@@ -65,6 +65,11 @@ test('bench measures nodes with TLS, and reads all writes back from them', async
   assert.match(stdout, /through nodes with TLS/);
 });
 
+test('bench reads back the records of a replicated log', async () => {
+  const stdout = (await shortRun('--workload', 'log')).replaceAll(/\s+/g, ' ');
+  assert.match(stdout, /all [1-9][\d,]* acknowledged writes are accounted for/);
+});
+
 test('a checkout compares uWebSockets.js with the default transport', { skip: UWS_DOES_NOT_LOAD }, async () => {
   const flags = `--queue-depth 4 --seconds 1 --warmup-seconds 0 --allow-buffered --scribe-count 1 --base-port ${await reservePortBlock()}`;
   const { stdout } = await runCommand(

@@ -45,12 +45,13 @@ export interface Headline {
   readonly limit?: Tile | undefined;
 }
 
+/** A report of a measuring command. `pageOf` renders it as HTML, and `describePage` in cli/report-text.ts for a terminal. */
 export interface Page extends Headline {
   readonly title: string;
   /** What was measured, where and when. */
   readonly subtitle: string;
-  /** A table that is the page's main result, and so stands above the charts. */
-  readonly leading?: Table | undefined;
+  /** Tables that hold the main results. They stand above the charts, and on the first screen of a terminal. */
+  readonly leading?: readonly Table[];
   readonly charts: readonly Chart[];
   /** Snippets of code for the reader to copy. */
   readonly code?: readonly { readonly title: string; readonly text: string }[];
@@ -70,13 +71,6 @@ export function phraseTile(label: string, phrase: string, more = ''): Tile {
   const note = rest === '' ? more : `${rest}. ${more}`.trim();
   return { label, value: value.charAt(0).toUpperCase() + value.slice(1), note, isWide: true };
 }
-
-/** Returns an x axis for one value per second, starting at `from` seconds. Points lie at the middle of each second. */
-export const timeAxis = (seconds: number, from = 0): Chart['x'] => ({
-  label: 'minutes and seconds since the beginning',
-  scale: 'time',
-  values: Array.from({ length: seconds }, (_, second) => from + second + 0.5),
-});
 
 /** Returns a script element that holds `value` as JSON. `<` is escaped, so that no `</script>` can end it early. */
 const embedded = (id: string, value: unknown): string =>
@@ -143,14 +137,14 @@ const chartOf = ({ title, unit, note, isWide }: Chart): string =>
 
 /** Returns the complete HTML of a report page. */
 export function pageOf(page: Page): string {
-  const { title, subtitle, leading, charts, code = [], tables, summary, report } = page;
+  const { title, subtitle, leading = [], charts, code = [], tables, summary, report } = page;
   const sentences = summary.map((sentence) => `<li>${escaped(sentence)}</li>`).join('\n');
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escaped(title)}</title>
 <style>${inlineStyle()}</style></head><body class="report">
 <header><h1>${escaped(title)}</h1><span class="note">${textOf(subtitle)}</span></header>
 ${headlineOf(page)}
-<div class="cards">${leading === undefined ? '' : tableOf(leading)}${charts.map(chartOf).join('\n')}
+<div class="cards">${leading.map(tableOf).join('\n')}${charts.map(chartOf).join('\n')}
 ${code.map((snippet) => `<section class="wide"><h2>${escaped(snippet.title)}</h2><pre>${escaped(snippet.text)}</pre></section>`).join('\n')}
 ${tables.map(tableOf).join('\n')}
 ${summary.length === 0 ? '' : `<section class="wide"><h2>In words</h2><ul class="summary">${sentences}</ul></section>`}</div>

@@ -14,6 +14,8 @@ export interface Answer {
   readonly name: string;
   /** Which result of a search this answer is. Absent for fixed and sustained loads. */
   readonly kind?: 'maximum' | 'within-p99' | 'queue-depth-1' | 'written' | 'read';
+  /** Which percentile a latency of one load is. Absent for other answers. */
+  readonly percentile?: 'p50' | 'p99';
   /** The number of calls behind a latency. Absent for other units. */
   readonly samples?: number;
   readonly unit: 'writes/s' | 'entries/s' | 'bytes/s' | 'µs';
@@ -70,5 +72,7 @@ export function answerOf(
     : result.throughput * (metric === 'bytes/s' ? load.blockSize : 1);
   const seconds = result.perSecond.map((it) => (isLatency ? it[`${metric}Micros`] : it.acknowledged));
   const answer = { name, value, range: rangeOf(value, seconds), time, limit };
-  return isLatency ? { ...answer, unit: 'µs', samples: result.latencyMicros.count } : { ...answer, unit: metric };
+  return isLatency
+    ? { ...answer, unit: 'µs', percentile: metric, samples: result.latencyMicros.count }
+    : { ...answer, unit: metric };
 }

@@ -177,7 +177,7 @@ function differencesTile(all: readonly Contender[]): Tile {
 }
 
 /** Returns a table for each run but the baseline, with all its results beside those of the baseline. */
-export function overviewsOf(all: readonly Contender[], share: number): Table[] {
+function overviewsOf(all: readonly Contender[], share: number): Table[] {
   const baseline = all[0]!;
   return all.slice(1).map((contender) => ({
     title: `${contender.name} beside ${baseline.name}`,
@@ -301,16 +301,16 @@ export function comparisonOf(all: readonly Contender[], share = 0): Page {
   const hosts = all.map(({ run }) => hostsTable(run.hardware));
   return {
     title: all.map(({ name }) => name).join(' beside '),
-    subtitle: subjectOf(baseline),
+    subtitle: `${subjectOf(baseline)}.`,
     warnings: doubtsOf(all, share > 0),
     tiles: [
       share === 0 ? differencesTile(all) : gateTile(all, share),
       ...(main === undefined ? [] : tilesOf(main, all, shortNameOf(baseline, main[0]!))),
     ],
     limit: main && limitsTile(main, all),
+    leading: overviewsOf(all, share),
     charts: chartsOf(all),
     tables: [
-      ...overviewsOf(all, share),
       ...common.map((answers) => answerTable(answers, all)),
       {
         title: 'Idle disks and links of a quorum',

@@ -71,12 +71,9 @@ export async function demonstrate(options: DemonstrationOptions): Promise<Demons
   if (signal.aborted) throw interrupted();
 
   const leaderAfter = await leaderOf(cluster, signal);
-  const expected = record(0);
-  let found = 0;
-  for await (const { index, bytes } of log.read()) {
-    if (signal.aborted) throw interrupted();
-    const sequence = acknowledgements.sequenceAt(index);
-    if (sequence !== null && bytes.equals(record(sequence, expected))) found += 1;
-  }
-  return { recorded, leaderBefore, leaderAfter, acknowledged: acknowledgements.count, found };
+  const buffer = record(0);
+  const { acknowledged, found } = await acknowledgements
+    .readBackLog(log, (sequence) => record(sequence, buffer), signal)
+    .catch((error) => Promise.reject(signal.aborted ? interrupted() : error));
+  return { recorded, leaderBefore, leaderAfter, acknowledged, found };
 }

@@ -1,13 +1,15 @@
 /**
- * Renders a benchmark run as one HTML page, with its headline results, charts and tables. A *step* is the report of one
- * measured load.
+ * Puts a benchmark run into a `Page`, which the terminal and the HTML file both show: its headline results, charts and
+ * tables. A *step* is the report of one measured load.
  */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/web/browser/data.ts';
-import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
+import type { Page, Table } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { MIN_SAMPLES } from '../load/noise.ts';
+import { pointsOf, Series } from '../load/series.ts';
+import { axisOf, latencyChart, speedChart } from '../load/series-charts.ts';
 import { onHosts, threadsTable } from './host-tables.ts';
 import { loadCurves, openCurves, openPoints, searchedRates } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
@@ -96,7 +98,9 @@ function eventsOf(step: BenchReport, name: string): ChartEvent[] {
 
 function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Micros'): Chart {
   const featured = featuredOf(steps);
-  const seconds = Math.max(...featured.map(({ result }) => result.perSecond.length));
+  const [longest = []] = featured
+    .map(({ result }) => result.perSecond)
+    .sort((left, right) => right.length - left.length);
   const isLatency = metric === 'p99Micros';
   return {
     title: isLatency ? 'Latency (p99) over time' : 'Throughput over time',
@@ -105,12 +109,12 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
       : 'A line that falls or breaks off shows a stall. Each load begins at 00:00.',
     unit: isLatency ? 'µs' : 'per second',
     isLogarithmic: isLatency || featured.length > 1,
-    x: timeAxis(seconds),
+    x: axisOf(pointsOf(longest)),
     events: featured.flatMap((step) => eventsOf(step, steps.length === 1 ? '' : `${nameOf(step, steps)}: `)),
     series: featured.map((step) => ({
       name: nameOf(step, steps),
       // Zeros become gaps, because a logarithmic scale cannot show them.
-      values: Array.from({ length: seconds }, (_, at) => step.result.perSecond[at]?.[metric] || null),
+      values: longest.map((_, at) => step.result.perSecond[at]?.[metric] || null),
     })),
   };
 }
@@ -120,19 +124,20 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
  * each chart joins these reports on one time axis.
  */
 function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
-  const seconds = steps.flatMap(({ result }) => result.perSecond);
+  const { points } = new Series(pointsOf(steps.flatMap(({ result }) => result.perSecond)));
   const events = sustained?.dropSecond == null ? [] : [{ from: sustained.dropSecond, label: 'the drop' }];
-  const chart = (title: string, unit: string, values: readonly (number | null)[]): Chart => ({
-    title,
-    note: 'In each second.',
-    unit,
-    x: timeAxis(seconds.length),
-    events,
-    series: [{ name: title, values }],
-  });
-  const written = seconds.map(({ acknowledged }) => (acknowledged * steps[0]!.load.blockSize) / 2 ** 20);
-  const latencies = seconds.map(({ p99Micros }) => p99Micros || null);
-  return [chart('Written', 'MiB/s', written), chart('Latency (p99)', 'µs', latencies)];
+  return [
+    speedChart(points, steps[0]!.load.blockSize, {
+      title: 'Written',
+      note: 'A step down shows the end of a cache or a credit.',
+      events,
+    }),
+    latencyChart(points, {
+      title: 'Latency',
+      note: 'A point that covers several seconds shows the worst of them.',
+      events,
+    }),
+  ];
 }
 
 function chartsOf(run: BenchRun): Chart[] {
@@ -192,28 +197,32 @@ function outliersTable(steps: readonly BenchReport[]): Table {
   return { title: 'What happened when', head, rows };
 }
 
-/** Returns the HTML of the page. The run must contain at least one measured load. */
-export function runPageOf(run: BenchRun): string {
+/** The run must contain at least one measured load. */
+export function runPage(run: BenchRun): Page {
   const { time, version, node } = run.environment;
   const steps = writesOf(run);
   const heavy = steps.length === 1 ? steps : featuredOf(steps).filter(({ load }) => load.queueDepth > 1);
   const named = (step: BenchReport, at: number): string =>
     run.sustained === undefined ? nameOf(step, run.steps) : at === 0 ? 'at first' : 'in the end';
-  return pageOf({
+  return {
     title: `Benchmark${onHosts(run.hardware)}`,
-    subtitle: `${[subjectOf(run), ...placeOf(run)].join('. ')}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
+    subtitle: `${[subjectOf(run), ...placeOf(run)].join('. ')}.`,
     ...headlineOf(run),
-    leading: resultsTable(run),
+    leading: [resultsTable(run)],
     charts: chartsOf(run),
     tables: [
       othersTable(bestOf(run.steps), run),
-      ...tablesOf(run).toReversed(),
+      ...tablesOf(run),
       ...heavy.map((step, at) => threadsTable(step.utilization, named(step, at))),
       ...(run.sustained === undefined ? [stagesTable(run), outliersTable(steps)] : []),
     ],
-    summary: [...limitsOf(run), ...noticesOf(run), `${headingOf(run)}; version ${version} on Node ${node}.`],
+    summary: [
+      ...limitsOf(run),
+      ...noticesOf(run),
+      `${headingOf(run)}; version ${version} on Node ${node}; ${time.slice(0, 16).replace('T', ' ')} UTC.`,
+    ],
     // The page embeds the raw report. For a sustained load, the steps are left out: such a load can last a day, and the
     // histograms of all its steps would overwhelm a browser.
     report: run.sustained === undefined ? run : { ...run, steps: [] },
-  });
+  };
 }

@@ -32,13 +32,13 @@ import {
 export const besideOf = ({ load }: BenchReport, { others }: BenchRun): BenchReport[] =>
   others.filter((other) => JSON.stringify({ ...other.load, mode: load.mode }) === JSON.stringify(load));
 
-/** Returns a line for each load that compares its throughput with the throughput of the other stores. */
-export const ratiosOf = (run: BenchRun): string[] =>
+/** Returns a sentence for each load that compares its throughput with the throughput of the other stores. */
+const ratiosOf = (run: BenchRun): string[] =>
   run.steps.flatMap((step) => {
     const ratios = besideOf(step, run).map(
       ({ load, result }) => `${timesAsMuch(step.result.throughput, result.throughput)} × ${load.mode}`,
     );
-    return ratios.length === 0 ? [] : [`${nameOf(step, run.steps)}: the rate is ${ratios.join(', ')}`];
+    return ratios.length === 0 ? [] : [`${nameOf(step, run.steps)}: the rate is ${ratios.join(', ')}.`];
   });
 
 const latencyCells = ({ p50, p99, count }: Latencies): string[] => [
@@ -87,6 +87,7 @@ export function resultsTable(run: BenchRun): Table {
   return {
     title: 'Results',
     note: [
+      ...ratiosOf(run),
       ...(batch > 1 ? [`${batch}× is ${batch} entries per call. Queue depth and samples count calls.`] : []),
       ...hiddenStallsOf(run),
     ].join(' '),
@@ -167,12 +168,12 @@ export const stagesTable = (run: BenchRun): Table => ({
   ),
 });
 
-/** The tables that both `--details` and the page show. */
+/** The tables about the slowest calls and the hardware. */
 export const tablesOf = (run: BenchRun): Table[] => [
-  hostsTable(run.hardware),
-  run.disk === undefined ? aloneTable(run.hardware) : probeTable(run.disk),
-  run.sustained?.hardware ? aloneTable(run.sustained.hardware, 'after') : tailsTable(run),
   ...(run.machine ? [costTable(run.machine)] : []),
+  run.sustained?.hardware ? aloneTable(run.sustained.hardware, 'after') : tailsTable(run),
+  run.disk === undefined ? aloneTable(run.hardware) : probeTable(run.disk),
+  hostsTable(run.hardware),
 ];
 
 const LOADS: Readonly<Record<WorkloadName, string>> = {

@@ -6,7 +6,7 @@
  * - A step is one load with fixed parameters. report.ts measures it with the load generator of ../load/.
  * - A plan chooses the steps, often from the results of earlier steps. See plans/, and `fixedLoads` below.
  * - An answer is a headline result with a confidence interval, such as the highest rate. See answer.ts.
- * - A limit is the bottleneck of a step. limit.ts finds it, from the data that host-observer.ts collects.
+ * - A limit is the bottleneck of a step. limit.ts finds it, from the data that observed-cluster.ts collects.
  *
  * The result is a `BenchRun`, which is stored as JSON. summary.ts, run-table.ts and run-page.ts present one run, and
  * compare.ts compares several.

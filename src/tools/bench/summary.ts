@@ -283,7 +283,7 @@ export function hiddenStallsOf(run: BenchRun): string[] {
 
 /** Warns if a p99 that is itself a result, or that decided a result, has too few samples. */
 function fewSamplesOf(run: BenchRun): string[] {
-  const showsP99 = ({ kind, name }: Answer): boolean => kind === 'within-p99' || name.startsWith('Latency, p99');
+  const showsP99 = ({ kind, percentile }: Answer): boolean => kind === 'within-p99' || percentile === 'p99';
   const decided = run.answers.filter((answer) => answer.value > 0 && showsP99(answer));
   return decided.flatMap((answer) => doubtsAboutSamples(stepOf(run, answer).result.latencyMicros, 'p99')).slice(0, 1);
 }

@@ -29,9 +29,10 @@ import type { WriteOptions } from '../../storage/journal-types.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { type LocalCluster, type ServerOptions, startLocalCluster } from '../cluster/local-cluster.ts';
 import { until } from '../cluster/until.ts';
+import type { HostNames } from '../load/host-observer.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { UserMachine } from '../machine/calls.ts';
-import { type HostNames, observe } from './host-observer.ts';
+import { observe } from './observed-cluster.ts';
 
 /**
  * What a new cluster consists of:

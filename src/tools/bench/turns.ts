@@ -29,7 +29,7 @@ export async function inTurns(
     const shown = runs[side]!.find((run) => malfunctionOf(run) !== null) ?? runs[side]!.at(-1)!;
     // The p99 of a short run says more about the host's other programs than about the side.
     const answers = shown.answers
-      .filter(({ name }) => !name.startsWith('Latency, p99'))
+      .filter(({ percentile }) => percentile !== 'p99')
       .map((answer): Answer => {
         const before = valuesOf(0, answer.name);
         const base = median(before)!;

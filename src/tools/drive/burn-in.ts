@@ -22,11 +22,11 @@ import { doubtsAboutPlace, localHardware } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { doubtsAtStart, type HostNoise, NoiseWatch } from '../load/noise.ts';
 import type { Recorded, Recorder } from '../load/recorder.ts';
+import { type Drop, dropsOf, type Point, Series, secondsOf } from '../load/series.ts';
 import { ownReading } from '../load/subject.ts';
 import { type Utilization, utilizationBetween } from '../load/utilization.ts';
 import { Values } from '../load/values.ts';
-import { type Drive, driveOf, openLog, spaceIn, verifyRecords, writeRecords } from './records.ts';
-import { type Drop, dropsOf, type Point, Series, secondsOf } from './series.ts';
+import { type Drive, driveOf, openLog, spaceIn, verifyJournal, writeRecords } from './records.ts';
 import { Stalls } from './stalls.ts';
 
 const MEBIBYTE = 2 ** 20;
@@ -287,7 +287,7 @@ class BurnIn {
     }, 1000);
     try {
       const range = { from: this.#lastIndex - pass.records + 1, to: this.#lastIndex };
-      const { problem } = await verifyRecords(this.#directory, this.#values, range, () => {
+      const { problem } = await verifyJournal(this.#directory, this.#values, range, () => {
         signal.throwIfAborted();
         if (pass.verified === 0) this.#stalls.begin();
         else this.#stalls.answered();

@@ -15,11 +15,12 @@ import { limit } from '../bench/limit.ts';
 import { commonLimit } from '../bench/plans/highest-rate.ts';
 import { limitTile } from '../bench/summary.ts';
 import { doubtsAbout } from '../load/noise.ts';
+import { type Drop, type Point, rateOf, recordsOf, secondsOf } from '../load/series.ts';
+import { latencyChart, speedChart } from '../load/series-charts.ts';
 import type { BurnInReport } from './burn-in.ts';
 import { directoryOf, POWER_QUEUE_DEPTH, type PowerRun } from './power-format.ts';
 import { judge } from './power-test.ts';
 import type { Drive } from './records.ts';
-import { type Drop, type Point, rateOf, recordsOf, secondsOf } from './series.ts';
 
 /** A burn-in that has written for less time says little about a sustained rate. */
 const SHORT_BURN_IN_SECONDS = 60;
@@ -81,15 +82,6 @@ function burnInResults(report: BurnInReport): Tile[] {
   ];
 }
 
-function axisOf(points: readonly Point[]): Chart['x'] {
-  let end = 0;
-  const values = points.map(({ seconds }) => {
-    end += seconds;
-    return end - seconds / 2;
-  });
-  return { label: 'minutes and seconds of writing', scale: 'time', values };
-}
-
 /** More lines than this between passes would hide the curve. */
 const MAX_MARKED_PASSES = 30;
 
@@ -103,15 +95,8 @@ function burnInCharts({ load, points, firstPassPoints, passes, drops }: BurnInRe
       label: `pass ${at + 2}`,
     })),
   ];
-  const frame = (shown: readonly Point[]) => ({
-    isWide: true,
-    x: axisOf(shown),
-    events: events.filter(({ from }) => from < secondsOf(shown)),
-  });
-  const rateChart = (title: string, shown: readonly Point[], note: string): Chart => {
-    const values = shown.map((point) => (rateOf([point]) * load.blockSize) / 2 ** 20);
-    return { ...frame(shown), title, note, unit: 'MiB/s', series: [{ name: 'written', values }] };
-  };
+  const rateChart = (title: string, shown: readonly Point[], note: string): Chart =>
+    speedChart(shown, load.blockSize, { title, note, events: events.filter(({ from }) => from < secondsOf(shown)) });
   const hasFirstPassChart = passes.length > 1 && secondsOf(points) >= SHORT_BURN_IN_SECONDS;
   return [
     rateChart(
@@ -119,17 +104,11 @@ function burnInCharts({ load, points, firstPassPoints, passes, drops }: BurnInRe
       points,
       'The reading between two passes is left out. A cache can recover during that time.',
     ),
-    {
-      ...frame(points),
+    latencyChart(points, {
       title: 'Latency of a durable write',
       note: 'A point that covers several seconds shows the worst of them.',
-      unit: 'µs',
-      isLogarithmic: true,
-      series: (['p50', 'p99', 'max'] as const).map((name) => ({
-        name,
-        values: points.map((point) => point[`${name}Micros`] || null),
-      })),
-    },
+      events: events.filter(({ from }) => from < secondsOf(points)),
+    }),
     ...(hasFirstPassChart
       ? [rateChart('Write rate of the first pass', firstPassPoints, 'A step down shows the size of a write cache.')]
       : []),

@@ -9,7 +9,7 @@ import { cannotRead, making, unlessAbsent } from '../../storage/file-errors.ts';
 import { planFileRepairs } from '../../storage/journal-tools.ts';
 import { Values } from '../load/values.ts';
 import { directoryOf, type Found, POWER_QUEUE_DEPTH, type PowerJob, type PowerMessage } from './power-format.ts';
-import { driveOf, openLog, requireSpace, verifyRecords, writeRecords } from './records.ts';
+import { driveOf, openLog, requireSpace, verifyJournal, writeRecords } from './records.ts';
 
 const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 const JOURNAL = 'journal';
@@ -66,7 +66,7 @@ async function verify({ load, acknowledged }: PowerJob): Promise<Found> {
       unlessAbsent(readdir(path)).catch((error) => Promise.reject(cannotRead(path, error))),
     ),
   );
-  const records = names ? await verifyRecords(journal, new Values(load), { from: 1, to: acknowledged }) : null;
+  const records = names ? await verifyJournal(journal, new Values(load), { from: 1, to: acknowledged }) : null;
   const plan = records?.lastIndex === null ? await planFileRepairs(journal).catch(() => null) : null;
   return {
     bootId: ownBootId(),

@@ -8,20 +8,18 @@
  */
 import { statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { formatBytes, formatCount } from '../../base/format.ts';
-import { assert } from '../../core/assert.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { formatBytes } from '../../base/format.ts';
 import { deviceOf } from '../../storage/device.ts';
 import { DurableLog } from '../../storage/durable-log.ts';
 import { cannotRead, codeOf } from '../../storage/file-errors.ts';
 import { type LoadOptions, runLoad } from '../load/load.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Values } from '../load/values.ts';
+import { damageIn, verifyRecords } from '../load/verifier.ts';
 
 /** A test leaves this share of the file system free for other programs, but at least `minBytes`, at most `maxBytes`. */
 const LEFT_FREE = { share: 0.05, minBytes: 2 ** 30, maxBytes: 16 * 2 ** 30 };
-/** The number of reads in flight during a verification. */
-const READERS = 4;
 
 export interface Drive {
   readonly host: string;
@@ -94,7 +92,7 @@ export async function writeRecords(log: DurableLog, values: Values, writing: Wri
 }
 
 export interface Verified {
-  /** The number of records that were read, and had the right content. Reading stops at the first damaged record. */
+  /** The number of records that were read, and had the right content. */
   readonly intact: number;
   /** The last index of the log on the drive, or null if the journal cannot be opened. */
   readonly lastIndex: number | null;
@@ -102,20 +100,12 @@ export interface Verified {
   readonly problem: string | null;
 }
 
-/** Errors that say something about the stored bytes. Other errors, such as a lack of memory, prove no loss. */
-const DAMAGE = ['CORRUPT', 'UNCERTAIN_TAIL', 'NOT_FORMATTED', 'RANGE_GONE'];
-
-function damageIn(error: unknown): string {
-  if (isScriptoriumError(error) && DAMAGE.includes(error.code)) return `${error.code}: ${error.message}`;
-  throw error;
-}
-
 /**
  * Compares the records `from` to `to` with what was written. It recovers the journal anew and reads with direct I/O, so
  * neither the writer's memory nor the page cache can answer for the drive. It changes no file.
  * @param onIntact Called for each good record. It may throw to end the verification.
  */
-export async function verifyRecords(
+export async function verifyJournal(
   directory: string,
   values: Values,
   { from, to }: { readonly from: number; readonly to: number },
@@ -125,27 +115,6 @@ export async function verifyRecords(
   if (typeof opened === 'string')
     return { intact: 0, lastIndex: null, problem: `the journal cannot be opened (${opened})` };
   await using log = opened;
-  const { lastIndex } = log;
-  let intact = 0;
-  let problem: string | null = null;
-  const read = async (first: number, limit: number): Promise<void> => {
-    try {
-      for await (const { index, bytes } of log.read({ from: first, limit })) {
-        if (!values.check(index, bytes)) problem ??= `record ${formatCount(index)} differs from what was written`;
-        if (problem !== null) return;
-        intact += 1;
-        onIntact?.();
-      }
-    } catch (error) {
-      problem ??= `a record cannot be read (${damageIn(error)})`;
-    }
-  };
-  const each = Math.ceil((to - from + 1) / READERS);
-  const readers = [];
-  for (let first = from; first <= to; first += each) readers.push(read(first, Math.min(each, to - first + 1)));
-  for (const ending of await Promise.allSettled(readers)) if (ending.status === 'rejected') throw ending.reason;
-  if (lastIndex < to)
-    problem ??= `the acknowledged records ${formatCount(lastIndex + 1)} to ${formatCount(to)} are missing`;
-  assert(problem !== null || intact === to - from + 1, 'a verification without a problem has read every record');
-  return { intact, lastIndex, problem };
+  const isAsWritten = (index: number, bytes: Buffer): boolean => values.check(index, bytes);
+  return { ...(await verifyRecords(log, { from, to, isAsWritten, onIntact })), lastIndex: log.lastIndex };
 }

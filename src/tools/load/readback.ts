@@ -1,7 +1,7 @@
 /**
- * Checks acknowledged entries against the scribes' disks by reading every scribe's log again. An entry counts as found
- * if a commit quorum holds exactly the sent bytes at the acknowledged index. The check is independent of the code that
- * acknowledges entries: the two share only the definition of a commit quorum.
+ * Remembers which entries a system has acknowledged, and looks for them afterwards: in a `Log`, or on the scribes' disks.
+ * There, an entry counts as found if a commit quorum holds exactly the sent bytes at the acknowledged index. That check
+ * is independent of the code that acknowledges entries: the two share only the definition of a commit quorum.
  */
 
 import { pause } from '../../base/clock.ts';
@@ -11,8 +11,10 @@ import { type LogReaderOptions, readScribeLog } from '../../net/rpc/log-reader.t
 import { scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Security } from '../../net/security.ts';
 import type { ClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import type { ReadableLog } from '../../storage/log.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import { iterateEntries } from '../../wire/batch/entries.ts';
+import { verifyRecords } from './verifier.ts';
 
 /** The result of looking for the writes that the system acknowledged. */
 export interface ReadBack {
@@ -61,9 +63,34 @@ export class Acknowledgements {
   }
 
   /** Returns the sequence number of the command that was acknowledged at this index; null if there is none. */
-  sequenceAt(index: number): number | null {
+  #sequenceAt(index: number): number | null {
     const sequence = this.#chunks.get(Math.floor(index / CHUNK_ENTRIES))?.sequences[index % CHUNK_ENTRIES];
     return sequence === undefined || Number.isNaN(sequence) ? null : sequence;
+  }
+
+  /**
+   * Looks for the acknowledged entries in a log. Nothing may trim the log meanwhile.
+   * @param entry Returns the bytes that were appended as the entry with this sequence number.
+   * @param signal Ends the reading with its reason.
+   */
+  async readBackLog(
+    log: ReadableLog,
+    entry: (sequence: number) => Uint8Array,
+    signal?: AbortSignal,
+  ): Promise<ReadBack> {
+    const { firstIndex, lastIndex } = await log.status();
+    let inSnapshot = 0;
+    for (let index = 1; index < firstIndex; index += 1) if (this.#sequenceAt(index) !== null) inSnapshot += 1;
+    const { intact } = await verifyRecords(log, {
+      from: firstIndex,
+      to: lastIndex,
+      isAsWritten: (index, bytes) => {
+        const sequence = this.#sequenceAt(index);
+        return sequence !== null && bytes.equals(entry(sequence));
+      },
+      onIntact: () => signal?.throwIfAborted(),
+    });
+    return { of: 'entries', acknowledged: this.count, found: intact, inSnapshot };
   }
 
   /**
@@ -133,7 +160,7 @@ export class Acknowledgements {
         if (batch.kind !== 'command') continue;
         let index = batch.firstIndex;
         for (const entry of iterateEntries(batchSection(batch.bytes))) {
-          const sequence = this.sequenceAt(index);
+          const sequence = this.#sequenceAt(index);
           if (sequence !== null && Buffer.compare(entry, command(sequence)) === 0)
             this.#chunkOf(index).heldBy[index % CHUNK_ENTRIES]! |= bit;
           index += 1;

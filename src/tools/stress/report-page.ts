@@ -8,7 +8,9 @@
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
 import { type Chart, type ChartEvent, formatClock } from '../../ops/web/browser/data.ts';
-import { type Page, type Table, timeAxis } from '../../ops/web/report-page.ts';
+import type { Page, Table } from '../../ops/web/report-page.ts';
+import { pointsOf } from '../load/series.ts';
+import { axisOf, latencyChart } from '../load/series-charts.ts';
 import { explain, formatRecovery, formatSeconds, worstFirst } from './fault-costs.ts';
 import { conditionsOf, headlineOf } from './headline.ts';
 import type { StressResult } from './run.ts';
@@ -52,26 +54,15 @@ function partsOf({ recorded: { perSecond } }: StressResult): number[] {
     .sort((left, right) => left - right);
 }
 
-function latencyChart(result: StressResult, from: number): Chart {
-  const { recorded } = result;
-  const seconds = recorded.perSecond.slice(from, from + PART_SECONDS);
-  const to = from + seconds.length;
-  // A second without any answer has no latency.
-  const micros = (pick: 'p50Micros' | 'p99Micros' | 'maxMicros') => seconds.map((second) => second[pick] || null);
-  return {
+function faultChart(result: StressResult, from: number): Chart {
+  const points = pointsOf(result.recorded.perSecond.slice(from, from + PART_SECONDS));
+  const to = from + points.length;
+  const caption = {
     title: `Latency and faults, ${formatClock(from)} to ${formatClock(to)}`,
     note: 'From the call until its answer. Named shades are faults; in red ones no write was acknowledged for over 250 ms. Dashed lines are what else the servers saw; the table “What happened when” has the details.',
-    unit: 'µs',
-    isLogarithmic: true,
-    isWide: true,
-    x: timeAxis(seconds.length, from),
     events: eventsOf(result).filter((event) => (event.to ?? event.from) > from && event.from < to),
-    series: [
-      { name: 'p50', values: micros('p50Micros') },
-      { name: 'p99', values: micros('p99Micros') },
-      { name: 'longest', values: micros('maxMicros') },
-    ],
   };
+  return latencyChart(points, caption, from);
 }
 
 function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
@@ -147,7 +138,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
   const { recorded, verdict, report, calls, roundTripMillis } = result;
   // Leave out the last, partial second, which would look like a drop in throughput.
   const whole = recorded.perSecond.slice(0, Math.max(1, Math.floor(recorded.seconds)));
-  const x = timeAxis(whole.length);
+  const x = axisOf(pointsOf(whole));
   const parts = partsOf(result);
   return {
     title: `Stress test ${conditionsOf(result)}: ${verdict}`,
@@ -165,7 +156,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
         : [`A round trip to the servers alone took ${formatMicros(1000 * roundTripMillis)}.`]),
     ],
     charts: [
-      ...parts.map((from) => latencyChart(result, from)),
+      ...parts.map((from) => faultChart(result, from)),
       {
         title: 'Throughput',
         note: 'Red: no write was acknowledged.',

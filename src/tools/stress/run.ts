@@ -27,10 +27,10 @@ import { doubtsAtStart } from '../load/noise.ts';
 import type { Recorded } from '../load/recorder.ts';
 import { WrongAnswer } from './answers.ts';
 import { trimServerLogs } from './history-files.ts';
-import { HostWatch } from './host-watch.ts';
 import { Random } from './random.ts';
 import type { ReportSaver } from './report-saver.ts';
 import { Schedule } from './schedule.ts';
+import { ServerWatch } from './server-watch.ts';
 import { openInShard, sumOfStats } from './shards.ts';
 import { openStore } from './store-workload.ts';
 import type { Servers, Stats, Target, TargetFaults } from './target.ts';
@@ -69,7 +69,7 @@ const RATE_SAMPLE_MILLIS = 50;
 const COPIES_POLL_MILLIS = 500;
 const NOISE_SAMPLE_MILLIS = 2000;
 
-export interface StressResult extends Readonly<HostWatch['found']> {
+export interface StressResult extends Readonly<ServerWatch['found']> {
   /** `invalid` if the cluster broke a guarantee, `unknown` if the run could not be checked or lacked a fault. */
   readonly verdict: 'valid' | 'invalid' | 'unknown';
   /** Explains why the verdict is not `valid`. Empty if it is. */
@@ -103,7 +103,7 @@ class Stress {
   readonly #schedule: Schedule;
   readonly #faults: FaultRecord[] = [];
   readonly #workloads: Workload[] = [];
-  readonly #hosts: HostWatch;
+  readonly #hosts: ServerWatch;
   #verdict: StressResult['verdict'] = 'valid';
   #report = '';
   #phases = 0;
@@ -117,7 +117,7 @@ class Stress {
   constructor(options: StressOptions, target: Target) {
     this.#options = options;
     this.#target = target;
-    this.#hosts = new HostWatch(target);
+    this.#hosts = new ServerWatch(target);
     const { names = [], typicalSeconds } = target.faults ?? {};
     this.#schedule = new Schedule(options.seed, names, options.seconds, typicalSeconds);
   }

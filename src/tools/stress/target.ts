@@ -5,8 +5,8 @@
 
 import type { Access } from '../../net/security.ts';
 import { Client, type ClientOptions } from '../../node/client/client.ts';
-import type { HostNames } from '../bench/host-observer.ts';
 import type { Finished } from '../cluster/command.ts';
+import type { HostNames } from '../load/host-observer.ts';
 import type { Caller } from './store-access.ts';
 import type { FaultRecord } from './timeline.ts';
 

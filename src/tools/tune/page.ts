@@ -163,7 +163,7 @@ export function tunePage(report: TuneReport): Page {
   const { hardware, environment, limit } = report;
   return {
     title: `Tuning of batch size and queue depth${onHosts(hardware)}`,
-    subtitle: `${[SUBJECTS[report.workload], ...placeOf(report)].join('. ')}; ${environment.time.slice(0, 16).replace('T', ' ')} UTC`,
+    subtitle: `${[SUBJECTS[report.workload], ...placeOf(report)].join('. ')}; ${environment.time.slice(0, 16).replace('T', ' ')} UTC.`,
     warnings: doubtsOf(report),
     tiles: [verdictTile(report), ...resultTiles(report)],
     limit: limit === null ? undefined : limitTile(limit),

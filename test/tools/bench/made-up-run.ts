@@ -1,10 +1,12 @@
 /** Builds benchmark runs with known measurements on three idle hosts. All calls of a second take the same time. */
 
+import { describePage } from '../../../src/cli/report-text.ts';
 import { Stages } from '../../../src/node/worker/health/stages.ts';
 import { limit } from '../../../src/tools/bench/limit.ts';
 import { curves } from '../../../src/tools/bench/plans/curves.ts';
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
 import { type BenchRun, fixedLoads, RUN_SCHEMA } from '../../../src/tools/bench/run.ts';
+import { runPage } from '../../../src/tools/bench/run-page.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import type { Hardware } from '../../../src/tools/load/hardware.ts';
 import { Recorder } from '../../../src/tools/load/recorder.ts';
@@ -141,3 +143,6 @@ export async function madeUpSearch(millisOf: (seconds: number) => number, closed
 
 /** Other programs used most of the processors of all three hosts. */
 export const BUSY_HOSTS = HARDWARE.hosts.map(({ name }) => ({ host: name, seconds: 120, others: 0.79, stolen: 0 }));
+
+/** Returns what `bench` prints. */
+export const describeRun = (run: BenchRun, hasDetails = false): string => describePage(runPage(run), hasDetails);

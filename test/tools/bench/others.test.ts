@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
 import { Unavailable } from '../../../bench/others/store.ts';
 import { openOther } from '../../../bench/others/stores.ts';
-import { ratiosOf, resultsTable } from '../../../src/tools/bench/run-table.ts';
+import { resultsTable } from '../../../src/tools/bench/run-table.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { madeUpRun, madeUpStep } from './made-up-run.ts';
 
@@ -41,5 +41,5 @@ test('the table shows each other store below the same load, with a ratio', async
     resultsTable(run).rows.map(([name]) => name),
     ['queue depth 1', 'queue depth 64', '  lmdb'],
   );
-  assert.deepEqual(ratiosOf(run), ['queue depth 64: the rate is 3.00 × lmdb']);
+  assert.equal(resultsTable(run).note, 'queue depth 64: the rate is 3.00 × lmdb.');
 });

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
-import { describeRun } from '../../../src/cli/bench-table.ts';
 import { curves } from '../../../src/tools/bench/plans/curves.ts';
 import { highestRate } from '../../../src/tools/bench/plans/highest-rate.ts';
-import { dropIn, sustain } from '../../../src/tools/bench/plans/sustain.ts';
+import { sustain } from '../../../src/tools/bench/plans/sustain.ts';
 import { runPlan } from '../../../src/tools/bench/run.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
+import { dropIn } from '../../../src/tools/load/series.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
-import { DISK, HARDWARE, madeUpRun, madeUpStep } from './made-up-run.ts';
+import { DISK, describeRun, HARDWARE, madeUpRun, madeUpStep } from './made-up-run.ts';
 
 const [fast, slow] = [1, 100].map((millis) =>
   madeUpStep({ queueDepth: 1, callsPerSecond: 1, millis: [millis, millis, millis] }),

@@ -3,16 +3,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HistogramLogReader } from 'hdr-histogram-js';
 import { systemClock } from '../../../src/base/clock.ts';
-import { describeRun } from '../../../src/cli/bench-table.ts';
 import { runProgress } from '../../../src/cli/output.ts';
+import { pageOf } from '../../../src/ops/web/report-page.ts';
 import { intervalLogOf } from '../../../src/tools/bench/interval-log.ts';
 import { openPoints } from '../../../src/tools/bench/load-curves.ts';
-import { runPageOf } from '../../../src/tools/bench/run-page.ts';
+import { runPage } from '../../../src/tools/bench/run-page.ts';
 import { resultsTable, tablesOf } from '../../../src/tools/bench/run-table.ts';
 import { failureOf } from '../../../src/tools/bench/summary.ts';
 import { Recorder } from '../../../src/tools/load/recorder.ts';
 import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
-import { BUSY_HOSTS, madeUpRun, madeUpSearch } from './made-up-run.ts';
+import { BUSY_HOSTS, describeRun, madeUpRun, madeUpSearch } from './made-up-run.ts';
 
 const one = { queueDepth: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] };
 const many = { queueDepth: 512, callsPerSecond: 300, millis: [4, 8, 4] };
@@ -105,7 +105,7 @@ test('an interval log has a call that stalled beyond the last whole second', () 
 
 test('a browser draws every series of every chart', NEEDS_BROWSER, (context) =>
   withPage(async (page) => {
-    await page.setContent(runPageOf(run));
+    await page.setContent(pageOf(runPage(run)));
     await page.locator('figure:last-of-type canvas').waitFor();
     // For each chart: the series in its legend, and how many pixels of its canvas have the colour of each.
     const charts = await page.locator('.plot').evaluateAll((plots) =>
@@ -144,7 +144,7 @@ test('a browser draws every series of every chart', NEEDS_BROWSER, (context) =>
     await context.test('and the first screen of a phone has the doubts, the result and the limit', async () => {
       await page.setViewportSize({ width: 390, height: 660 });
       await page.goto('about:blank');
-      await page.setContent(runPageOf({ ...missed, noise: BUSY_HOSTS }));
+      await page.setContent(pageOf(runPage({ ...missed, noise: BUSY_HOSTS })));
       const visible = await page
         .locator('.tile')
         .evaluateAll((tiles) =>

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { DurableLog } from '../../../src/journal.ts';
 import { type DiskCondition, LazyDisk, noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { type BurnInLoad, checkBurnIn, runBurnIn } from '../../../src/tools/drive/burn-in.ts';
-import { openLog, spaceIn, verifyRecords } from '../../../src/tools/drive/records.ts';
+import { openLog, spaceIn, verifyJournal } from '../../../src/tools/drive/records.ts';
 import { Values } from '../../../src/tools/load/values.ts';
 import { start } from '../../cli/program.ts';
 import { temporaryDirectory, writeTree } from '../../harness/temporary.ts';
@@ -110,7 +110,7 @@ test('the verification finds a record with a good checksum but the wrong content
   const values = new Values({ seed: 1, blockSize: 64 });
   await using log = await openLog(directory, true);
   await log.appendBatch([values.make(1), new Values({ seed: 2, blockSize: 64 }).make(2)]);
-  const { problem } = await verifyRecords(directory, values, { from: 1, to: 2 });
+  const { problem } = await verifyJournal(directory, values, { from: 1, to: 2 });
   assert.equal(problem, 'record 2 differs from what was written');
 });
 

@@ -1,7 +1,7 @@
 /** Tests what the burn-in and the power test conclude from their measurements, and their formats. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { describeHeadline } from '../../../src/cli/bench-table.ts';
+import { describeHeadline } from '../../../src/cli/report-text.ts';
 import { burnInPage, powerPage } from '../../../src/tools/drive/pages.ts';
 import {
   type PowerRun,
@@ -10,7 +10,7 @@ import {
   parsePowerRun,
 } from '../../../src/tools/drive/power-format.ts';
 import { judge } from '../../../src/tools/drive/power-test.ts';
-import { dropsOf, recordsOf, Series, secondsOf } from '../../../src/tools/drive/series.ts';
+import { dropsOf, recordsOf, Series, secondsOf } from '../../../src/tools/load/series.ts';
 import { Values } from '../../../src/tools/load/values.ts';
 import { golden } from './golden.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { describeHeadline } from '../../../src/cli/bench-table.ts';
+import { describeHeadline } from '../../../src/cli/report-text.ts';
 import { explain } from '../../../src/tools/stress/fault-costs.ts';
 import { faultsFor } from '../../../src/tools/stress/faults.ts';
 import { headlineOf } from '../../../src/tools/stress/headline.ts';

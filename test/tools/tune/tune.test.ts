@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/statistics.ts';
-import { describePage } from '../../../src/cli/bench-table.ts';
+import { describePage } from '../../../src/cli/report-text.ts';
 import { pageOf } from '../../../src/ops/web/report-page.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';

@@ -4,11 +4,11 @@ import { resolve } from 'node:path';
 import { deviceOf } from '../../../storage/device.ts';
 import { type DiskProbe, probeDisk } from '../../../storage/journal-tools.ts';
 import { probeTable } from '../../../tools/bench/layers.ts';
-import { describeSentences, describeTable, paragraphs } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
+import { describeSentences, describeTable, paragraphs } from '../../report-text.ts';
 
 const options = {
   dir: directoryPath({

@@ -5,40 +5,23 @@
  * - `bench turns` makes the reports itself, from two builds or two directories in turns, and then compares them.
  */
 import { existsSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { pageOf } from '../../../ops/web/report-page.ts';
-import { making } from '../../../storage/file-errors.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
-import {
-  type Contender,
-  commonAnswers,
-  comparisonOf,
-  gateOf,
-  overviewsOf,
-  parseRun,
-} from '../../../tools/bench/compare.ts';
+import { type Contender, commonAnswers, comparisonOf, gateOf, parseRun } from '../../../tools/bench/compare.ts';
 import type { BenchRun } from '../../../tools/bench/run.ts';
-import { runPageOf } from '../../../tools/bench/run-page.ts';
+import { runPage } from '../../../tools/bench/run-page.ts';
 import { inTurns, MIN_ROUNDS } from '../../../tools/bench/turns.ts';
 import { runUntil } from '../../../tools/cluster/command.ts';
 import { PROGRAM } from '../../../tools/cluster/server-process.ts';
-import {
-  describeBrief,
-  describeHeadline,
-  describeRun,
-  describeSentences,
-  describeTable,
-  describeTitled,
-  paragraphs,
-} from '../../bench-table.ts';
+
 import { type Command, defineCommand, EXIT } from '../../command.ts';
 import { stopSignalOfMeasurement } from '../../lifetime.ts';
-import { badOption, filePath, integer, list, type Settings, share, text, toggle } from '../../options/options.ts';
-import { print, runProgress } from '../../output.ts';
-import { checkWritable } from './bench.ts';
+import { badOption, filePath, integer, list, type Settings, share, text } from '../../options/options.ts';
+import { runProgress } from '../../output.ts';
+import { checkWritable, PAGE_OPTIONS, showPage } from './reporter.ts';
 
 const options = {
   reports: list({ placeholder: 'file', rule: 'a file', test: (path) => path !== '' })({
@@ -57,8 +40,7 @@ const options = {
       "to tell. With 0.8, a latency fails above 1.25 times the baseline's (1 / 0.8).",
     defaultValue: 0,
   }),
-  details: toggle({ description: 'Also print the range, cost and limit of each result, the disks and the hosts.' }),
-  html: filePath({ description: 'Write an HTML page with the curves, bottlenecks and hardware to this file.' }),
+  ...PAGE_OPTIONS,
 };
 
 const FLAGS_OF_A_TURN = '--workload journal --queue-depth 64 --seconds 2 --warmup-seconds 1';
@@ -72,7 +54,7 @@ async function read(file: string): Promise<BenchRun> {
   const run = parseRun(text);
   if (run === null)
     throw badOption(
-      `${file} is incomplete, or is not a report written by this version of \`bench --out\`; measure again with this version`,
+      `${file} is not a whole report of this version's \`bench --out\`; reports of other commands and versions cannot be read`,
     );
   return run;
 }
@@ -99,13 +81,7 @@ type Shown = Pick<Settings<typeof options>, 'failBelow' | 'details' | 'html'>;
 
 /** Prints a comparison, and returns the exit code. */
 async function compare(all: readonly Contender[], { failBelow, details, html }: Shown): Promise<number> {
-  const page = comparisonOf(all, failBelow);
-  print(
-    details
-      ? paragraphs([describeHeadline(page), ...page.tables.map(describeTitled), describeSentences(page.summary)])
-      : describeBrief(page, paragraphs(overviewsOf(all, failBelow).map(describeTable))),
-  );
-  if (html !== undefined) await making(html, writeFile(html, pageOf(page)));
+  await showPage(comparisonOf(all, failBelow), { details, html });
   return failBelow === 0 ? EXIT.done : EXIT_CODES[gateOf(all, failBelow).outcome];
 }
 
@@ -140,16 +116,12 @@ const benchShow = defineCommand({
   operands: ['report'],
   options: {
     report: filePath({ description: 'A report written by `bench --out`.' }),
-    details: toggle({
-      description: 'Also print the limit of each result, the slowest calls, the disks and the hosts.',
-    }),
-    html: filePath({ description: 'Write a page with charts and results to this file.' }),
+    ...PAGE_OPTIONS,
   },
   async run({ report, details, html }) {
     const run = await read(report!);
     await checkPage(html, [report!]);
-    print(describeRun(run, details));
-    if (html !== undefined) await making(html, writeFile(html, runPageOf(run)));
+    await showPage(runPage(run), { details, html });
     return EXIT.done;
   },
 });
@@ -172,8 +144,7 @@ const benchTurns = defineCommand({
     }),
     rounds: integer({ description: 'How often each side runs.', defaultValue: 12, minimum: MIN_ROUNDS, maximum: 1000 }),
     failBelow: options.failBelow,
-    details: options.details,
-    html: options.html,
+    ...PAGE_OPTIONS,
   },
   async run({ programs, dirs, flags = FLAGS_OF_A_TURN, rounds, ...shown }) {
     const given = [...programs, ...dirs];

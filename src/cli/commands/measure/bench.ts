@@ -11,8 +11,7 @@
  * This file turns the options into a plan and a subject (the system under test). src/tools/bench does the measuring.
  */
 
-import { access, constants, stat, writeFile } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { writeFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { allEnded } from '../../../base/concurrency.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -27,7 +26,7 @@ import { boundedCalls, curves, LARGE, takesLarge } from '../../../tools/bench/pl
 import { sustain } from '../../../tools/bench/plans/sustain.ts';
 import type { WorkloadName } from '../../../tools/bench/report.ts';
 import { type BenchRun, fixedLoads, type Plan, runPlan, type Step } from '../../../tools/bench/run.ts';
-import { runPageOf } from '../../../tools/bench/run-page.ts';
+import { runPage } from '../../../tools/bench/run-page.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
 import { journalReadSubject, journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
@@ -51,7 +50,6 @@ import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { measureCommands } from '../../../tools/machine/costs.ts';
 import { machineSubject, watchTimers } from '../../../tools/machine/target.ts';
 import { parseGoal } from '../../../tools/tune/goal.ts';
-import { describeRun } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { stopSignalOfMeasurement } from '../../lifetime.ts';
 import { clusterContacts, reachCluster } from '../../options/cluster-contacts.ts';
@@ -66,15 +64,14 @@ import {
   outputPath,
   type Settings,
   text,
-  toggle,
 } from '../../options/options.ts';
 import { allowBuffered, serverFlags, serverSettingsIn, transport } from '../../options/server-options.ts';
 import { dashed } from '../../options/settings.ts';
 import { isClusterGiven } from '../../options/shared.ts';
-import { print } from '../../output.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { BLOCK_SIZE, loadOptions, QUEUE_DEPTH, RATE } from './load-options.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
+import { checkWritable, PAGE_OPTIONS, showPage } from './reporter.ts';
 
 export const basePort = integer({
   description: 'Base port of the temporary cluster.',
@@ -178,8 +175,7 @@ const options = {
   ...serverFlags(...ENGINE_SETTINGS),
   transport,
   allowBuffered,
-  details: toggle({ description: 'Also print the limit of each result, the slowest calls, the disks and the hosts.' }),
-  html: filePath({ description: 'Write a page with charts and results to this file.' }),
+  ...PAGE_OPTIONS,
   out: outputPath({ description: 'Write the report to this file, as JSON for programs and `bench compare`.' }),
   hlog: filePath({ description: 'Write a HdrHistogram log to this file, with a histogram per second.' }),
 };
@@ -322,7 +318,7 @@ export async function openSubject(
     return journalReadSubject(journal, reads);
   }
   if (workload === 'journal') return journalSubject(journal);
-  if (workload === 'log') return replicatedLogSubject({ ...settings, parentDirectory, scribes, engine });
+  if (workload === 'log') return replicatedLogSubject({ ...settings, parentDirectory, scribes, engine }, verify);
   if (redis !== undefined) {
     // Measure a disk only if --dir is given, because we cannot tell which disk a running server uses.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
@@ -414,8 +410,8 @@ async function check(settings: BenchSettings): Promise<void> {
     throw badOption(`--workload ${workload} takes one --block-size, and not --sustain or --verify always`);
   if (!isRead(workload) && settings.writePercent > 0)
     throw badOption('--write-percent requires --workload get or scan');
-  if (workload === 'log' && (verify === 'always' || !['auto', 'nodes'].includes(settings.mode)))
-    throw badOption('--workload log runs on nodes, and cannot be combined with --verify always');
+  if (workload === 'log' && !['auto', 'nodes'].includes(settings.mode))
+    throw badOption('--workload log runs on nodes; leave out --mode');
   const [changed] = Object.keys(engineOf(settings)).filter(
     (name) => isJoined(settings) || isRead(workload) || (workload === 'journal' && name.startsWith('maxBatch')),
   );
@@ -444,18 +440,6 @@ function checkCalls(settings: BenchSettings): void {
     } catch (error) {
       throw isScriptoriumError(error) ? badOption(`--batch with --block-size: ${error.message}`) : error;
     }
-  }
-}
-
-/** Rejects if one of the report files cannot be written. Undefined entries are skipped. */
-export async function checkWritable(files: readonly (string | undefined)[]): Promise<void> {
-  const named = files.filter((path) => path !== undefined);
-  if (new Set(named.map((file) => resolve(file))).size < named.length)
-    throw badOption('two reports would be written to the same file; give each its own');
-  for (const file of named) {
-    const found = await stat(file).catch(() => null);
-    if (found?.isDirectory()) throw badOption(`${file} is a directory: name a file for the report`);
-    await making(file, access(found === null ? dirname(file) : file, constants.W_OK));
   }
 }
 
@@ -543,8 +527,8 @@ export async function measureAll(
   }
 }
 
-async function writeReports(run: BenchRun, { html, out, hlog }: BenchSettings): Promise<void> {
-  if (html !== undefined) await making(html, writeFile(html, runPageOf(run)));
+async function writeReports(run: BenchRun, { details, html, out, hlog }: BenchSettings): Promise<void> {
+  await showPage(runPage(run), { details, html });
   if (out !== undefined) await making(out, writeFile(out, `${JSON.stringify(run, null, 2)}\n`));
   if (hlog !== undefined) await making(hlog, writeFile(hlog, intervalLogOf(run)));
 }
@@ -556,7 +540,6 @@ export async function runBench(settings: BenchSettings, openOthers?: OpenOthers)
   const run = await measureWhereAsked('bench', settings, signal, (given, context) =>
     measureAll(given, context, openOthers),
   );
-  print(describeRun(run, settings.details));
   await writeReports(run, settings);
   if (signal.aborted) return EXIT.failed;
   return failureOf(run) === null ? EXIT.done : EXIT.foundWrong;

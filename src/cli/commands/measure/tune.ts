@@ -6,7 +6,6 @@
 import { writeFile } from 'node:fs/promises';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
-import { pageOf } from '../../../ops/web/report-page.ts';
 import { making } from '../../../storage/file-errors.ts';
 import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { replicatedLogSubject } from '../../../tools/bench/subjects/replicated-log.ts';
@@ -20,27 +19,17 @@ import { machineSubject } from '../../../tools/machine/target.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
 import { tunePage } from '../../../tools/tune/page.ts';
 import { type Tunable, type TuneReport, Tuning, verdictOf } from '../../../tools/tune/tune.ts';
-import { describePage } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { stopSignalOfMeasurement } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
-import {
-  badOption,
-  filePath,
-  integer,
-  type Option,
-  outputPath,
-  refuse,
-  type Settings,
-  toggle,
-} from '../../options/options.ts';
+import { badOption, integer, type Option, outputPath, refuse, type Settings, toggle } from '../../options/options.ts';
 import { allowBuffered } from '../../options/server-options.ts';
 import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
-import { print } from '../../output.ts';
-import { basePort, checkWritable } from './bench.ts';
+import { basePort } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { BLOCK_SIZE, loadOptions } from './load-options.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
+import { checkWritable, PAGE_OPTIONS, showPage } from './reporter.ts';
 
 const target: Option<Goal> = {
   kind: 'single',
@@ -81,9 +70,8 @@ const options = {
   allowLogGrowth,
   basePort,
   allowBuffered,
-  details: toggle({ description: 'Also print the other loads, the disks and the hosts.' }),
+  ...PAGE_OPTIONS,
   out: outputPath({ description: 'Write the report to this file, as JSON.' }),
-  html: filePath({ description: 'Write the report to this file, as an HTML page with charts.' }),
 };
 
 const EXIT_CODES = {
@@ -181,10 +169,8 @@ export const tune = defineCommand({
     await checkWritable([out, html]);
     const signal = stopSignalOfMeasurement([out, html]);
     const { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning);
-    const page = tunePage(report);
-    print(describePage(page, settings.details));
+    await showPage(tunePage(report), settings);
     if (out !== undefined) await making(out, writeFile(out, `${JSON.stringify(report, null, 2)}\n`));
-    if (html !== undefined) await making(html, writeFile(html, pageOf(page)));
     if (failure !== null) throw new ScriptoriumError(failure.code, failure.message);
     return signal.aborted ? EXIT.failed : EXIT_CODES[verdictOf(report)];
   },

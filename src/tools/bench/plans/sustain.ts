@@ -5,6 +5,7 @@
 
 import { mean, median, sum } from '../../../base/statistics.ts';
 import type { Hardware } from '../../load/hardware.ts';
+import { dropIn } from '../../load/series.ts';
 import { type Answer, rangeOf } from '../answer.ts';
 import { limitOf } from '../limit.ts';
 import { isKeptUp, settingOf } from '../report.ts';
@@ -13,32 +14,6 @@ import { commonLimit } from './highest-rate.ts';
 
 /** The load is measured in this many consecutive parts. Each part gets its own bottleneck analysis. */
 const PARTS = 30;
-/** Throughput counts as dropped below this share of its earlier level. Smaller changes are normal on a shared host. */
-const DROP = 0.7;
-/** A drop must last at least `seconds`, and at least `share` of the run. A snapshot or a stall causes shorter dips. */
-const SHORTEST = { seconds: 3, share: 0.05 };
-
-/**
- * Finds a lasting drop in throughput. Returns the time of the drop, in seconds since the start, or null if there is
- * none. The time is found by a least-squares fit of a step function with two levels.
- * @param values - The throughput in each second of the run.
- */
-export function dropIn(values: readonly number[]): number | null {
-  const { length } = values;
-  const overall = mean(values);
-  const latest = length - Math.max(SHORTEST.seconds, SHORTEST.share * length);
-  let best = { at: 0, fit: 0 };
-  for (let at = 1, excess = 0; at <= latest; at += 1) {
-    excess += values[at - 1]! - overall;
-    const fit = excess / Math.sqrt(at * (length - at));
-    if (at >= SHORTEST.seconds && fit > best.fit) best = { at, fit };
-  }
-  const bound = DROP * (median(values.slice(0, best.at)) ?? 0);
-  const after = values.slice(best.at);
-  // Measure the time after the drop by its mean, not its median, because a throttled disk may still let bursts through.
-  // The mean of the last quarter of that time must be low too. Otherwise the drop was only a temporary dip.
-  return [after, after.slice(-Math.ceil(after.length / 4))].every((part) => mean(part) < bound) ? best.at : null;
-}
 
 export const sustain =
   (step: Step): Plan =>

@@ -117,18 +117,9 @@ async function openIn(directory: string, { allowBuffered, writing, verify }: Jou
     },
     async readBack() {
       if (!verify) return null;
-      const { acknowledgements, command } = written;
       clearInterval(timer);
       await trimming;
-      let found = 0;
-      let inSnapshot = 0;
-      for (let index = 1; index < log.firstIndex; index += 1)
-        if (acknowledgements.sequenceAt(index) !== null) inSnapshot += 1;
-      for await (const { index, bytes } of log.read()) {
-        const sequence = acknowledgements.sequenceAt(index);
-        if (sequence !== null && Buffer.compare(bytes, command(sequence)) === 0) found += 1;
-      }
-      return { of: 'entries', acknowledged: acknowledgements.count, found, inSnapshot };
+      return await written.acknowledgements.readBackLog(log, written.command);
     },
     async reopen(settings) {
       isOpen = false;

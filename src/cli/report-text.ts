@@ -6,9 +6,6 @@
 import { formatCounted } from '../base/format.ts';
 import { isNumberColumn, unbroken } from '../ops/web/browser/data.ts';
 import type { Headline, Page, Table, Tile } from '../ops/web/report-page.ts';
-import type { BenchRun } from '../tools/bench/run.ts';
-import { headingOf, limitsOf, placeOf, ratiosOf, resultsTable, subjectOf, tablesOf } from '../tools/bench/run-table.ts';
-import { headlineOf, noticesOf } from '../tools/bench/summary.ts';
 import { formatTable, printable } from './output.ts';
 
 /** Width in characters at which text is wrapped. */
@@ -62,65 +59,49 @@ export function describeHeadline({ warnings, tiles, limit }: Headline): string {
 }
 
 /**
- * Formats a headline and the paragraphs `below` it for one screen. If the screen is too small, the last doubts are only
+ * Formats a headline and the text `below` it for one screen. If the screen is too small, the last doubts are only
  * counted, and then the blank lines go. The first doubt and all results are always shown.
- * `flag` is the option that shows all doubts.
  */
-function describeScreen(headline: Headline, below: readonly string[], flag: string): string {
+function describeScreen(headline: Headline, below: string): string {
   for (let shown = headline.warnings.length; ; shown -= 1) {
     const hidden = headline.warnings.length - shown;
-    const more = hidden === 0 ? [] : [`${flag} shows ${formatCounted(hidden, 'more doubt')}.`];
+    const more = hidden === 0 ? [] : [`--details shows ${formatCounted(hidden, 'more doubt')}.`];
     const warnings = [...headline.warnings.slice(0, shown), ...more];
-    const text = paragraphs([describeHeadline({ ...headline, warnings }), ...below]);
+    const text = paragraphs([describeHeadline({ ...headline, warnings }), below]);
     if (text.split('\n').length <= LINES) return text;
     if (shown <= 1) return text.replaceAll('\n\n', '\n');
   }
 }
 
 /** Formats a table with its title and its note. An empty table gives no text. */
-export const describeTitled = (table: Table): string =>
+const describeTitled = (table: Table): string =>
   table.rows.length === 0
     ? ''
     : [describeSentences([table.title]), describeTable(table), describeSentences([table.note ?? ''])]
         .join('\n')
         .trimEnd();
 
-/** Formats a page for a terminal: on one screen, or with its tables and its summary if `hasDetails` is set. */
-export function describePage(page: Page, hasDetails: boolean): string {
-  const code = (page.code ?? []).map(({ text }) => text);
-  if (!hasDetails) return describeScreen(page, [...code, describeSentences([page.subtitle])], '--details');
-  const sentences = describeSentences([...page.summary, page.subtitle]);
-  return paragraphs([describeHeadline(page), ...code, ...page.tables.map(describeTitled), sentences]);
-}
-
-/** A table with more lines than this leaves too little of the screen for a headline. */
+/** Leading tables with more lines than this leave too little of the screen for a headline. */
 const TABLE_LINES = 14;
 
-/** Formats a headline with its table. A long table comes first, so that it does not push the headline off the screen. */
-export const describeBrief = (headline: Headline, table: string): string =>
-  table.split('\n').length > TABLE_LINES
-    ? paragraphs([table, describeScreen(headline, [], '--details')])
-    : describeScreen(headline, [table], '--details');
-
-/** Formats the report of one run of `bench`: one screen, or everything if `hasDetails` is set. */
-export function describeRun(run: BenchRun, hasDetails = false): string {
-  const results = resultsTable(run);
-  const whole = headlineOf(run);
-  const hasTable = results.rows.length > 0;
-  // Keep only the verdict and the main result, because the table shows the other results.
-  const headline = hasTable ? { ...whole, tiles: whole.tiles.slice(0, 2) } : whole;
-  const place = placeOf(run)
-    .map((text) => `${text}. `)
-    .join('');
-  const setup = hasDetails ? `${headingOf(run)}. ${place}` : `${subjectOf(run)}. ${place}--details shows more.`;
-  const table = hasTable
-    ? `${describeTable(results)}\n${describeSentences([...ratiosOf(run), results.note ?? '', setup])}`
-    : describeSentences([setup]);
-  if (!hasDetails) return describeBrief(headline, table);
-  return paragraphs([
-    describeHeadline(headline),
-    table,
-    describeSentences([...limitsOf(run), ...noticesOf(run)]),
-    ...tablesOf(run).map(describeTitled),
-  ]);
+/** Formats a page for a terminal: on one screen, or with all its tables and its summary if `hasDetails` is set. */
+export function describePage(page: Page, hasDetails: boolean): string {
+  const leading = (page.leading ?? []).filter(({ rows }) => rows.length > 0);
+  // A leading table has all results, so only the verdict and the main result are repeated above it.
+  const headline = leading.length === 0 ? page : { ...page, tiles: page.tiles.slice(0, 2) };
+  const results = [
+    ...leading.map((table) => [describeTable(table), ...wrapped(table.note ?? '')].join('\n')),
+    ...(page.code ?? []).map(({ text }) => text),
+  ];
+  if (hasDetails) {
+    const sentences = describeSentences([...page.summary, page.subtitle]);
+    return paragraphs([describeHeadline(headline), ...results, ...page.tables.map(describeTitled), sentences]);
+  }
+  const setup = describeSentences([`${page.subtitle} --details shows more.`]);
+  // The last line continues the note of a table, but stands apart from code.
+  const below = leading.length > 0 ? `${paragraphs(results)}\n${setup}` : paragraphs([...results, setup]);
+  // A long table comes first, so that it does not push the headline off the screen.
+  return leading.length > 0 && below.split('\n').length > TABLE_LINES
+    ? paragraphs([below, describeScreen(headline, '')])
+    : describeScreen(headline, below);
 }

@@ -4,14 +4,11 @@
  */
 import { formatCounted } from '../../base/format.ts';
 import { workerAt } from '../../net/address.ts';
-import { type Peer, Peers } from '../../net/rpc/peers.ts';
-import { askUsage } from '../../net/rpc/probes.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import { answered, type ClusterStatus, ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../ops/operator/monitor/overview.ts';
-import { hostNaming } from '../bench/host-observer.ts';
+import { HostObserver } from '../load/host-observer.ts';
 import { NoiseWatch } from '../load/noise.ts';
-import { ownReading } from '../load/subject.ts';
 import type { Reading } from '../load/utilization.ts';
 import type { Target } from './target.ts';
 import type { Observed } from './timeline.ts';
@@ -64,19 +61,17 @@ function asOf(wallMillis: number, cluster: ClusterStatus): ClusterStatus {
   };
 }
 
-export class HostWatch {
+export class ServerWatch {
   /** The scribes' reasons why their disks may lose writes in a power cut. */
   readonly diskWarnings = new Set<string>();
   readonly #target: Target;
-  readonly #peers: Peers;
-  readonly #naming: ReturnType<typeof hostNaming>;
+  readonly #observer: HostObserver;
   readonly #watch = new ClusterWatch(ANSWER_MILLIS);
   readonly #noise = new NoiseWatch(this);
   readonly #memory: MemorySample[] = [];
   #events: ServerEvent[] = [];
   #drives: string[] = [];
   #readings: readonly Reading[] = [];
-  #roundTripMillis: number | null = null;
   #isSampling = false;
   /** The latest status, and when it was asked for. */
   #latest: { readonly seconds: number; readonly cluster: ClusterStatus } | null = null;
@@ -85,8 +80,7 @@ export class HostWatch {
 
   constructor(target: Target) {
     this.#target = target;
-    this.#peers = new Peers(target.access);
-    this.#naming = hostNaming(target.hostNames ?? {});
+    this.#observer = new HostObserver(target.access, target.hostNames ?? {});
   }
 
   get found() {
@@ -98,7 +92,7 @@ export class HostWatch {
       /** The latest events that the servers recorded, oldest first. */
       events: this.#events,
       /** The shortest round trip from this process to a server. Null until a server has answered. */
-      roundTripMillis: this.#roundTripMillis,
+      roundTripMillis: this.#observer.roundTripMillis,
     };
   }
 
@@ -118,16 +112,16 @@ export class HostWatch {
     this.#previous = this.#latest;
     const drives = new Map<string, number>();
     for (const { address, host, disk, durabilityWarning } of this.#latest!.cluster.scribes.filter(answered)) {
-      const where = `${this.#naming.hostAt(address)} (${formatCounted(host.cores, 'core')})`;
+      const where = `${this.#observer.hostAt(address)} (${formatCounted(host.cores, 'core')})`;
       const drive = `${where}, ${disk.fileSystem} on ${disk.device ?? 'an unnamed drive'}`;
-      if (durabilityWarning) this.diskWarnings.add(`On ${this.#naming.hostAt(address)}: ${durabilityWarning}`);
+      if (durabilityWarning) this.diskWarnings.add(`On ${this.#observer.hostAt(address)}: ${durabilityWarning}`);
       drives.set(drive, (drives.get(drive) ?? 0) + 1);
     }
     this.#drives = [...drives].map(([drive, count]) => (count > 1 ? `${drive}, shared by ${count} scribes` : drive));
   }
 
   close(): void {
-    this.#peers.close();
+    this.#observer.close();
   }
 
   /** Asks all servers for their status. Resolves to true if no scribe knows of anything that it lacks or must repair. */
@@ -140,19 +134,11 @@ export class HostWatch {
 
   /** Reads the counters of this process, and of each server that answers. */
   async readings(): Promise<Reading[]> {
-    const { here, hostAt } = this.#naming;
     const scribes = this.#scribes;
-    const ask = async (peer: Peer): Promise<Reading[]> => {
-      const start = performance.now();
-      const usage = await askUsage(peer);
-      if (usage === null) return [];
-      this.#roundTripMillis = Math.min(this.#roundTripMillis ?? Infinity, performance.now() - start);
-      const { address } = peer;
-      return [{ id: address, host: hostAt(address), roles: scribes.includes(address) ? ['scribe'] : [], usage }];
-    };
-    const servers = this.#peers.at([...this.#target.workers.map(workerAt), ...scribes]);
-    this.#readings = (await Promise.all(servers.map(ask))).flat();
-    return [...this.#readings, { ...ownReading(), host: here }];
+    const servers = new Set([...this.#target.workers.map(workerAt), ...scribes]);
+    const all = [...servers].map((it) => this.#observer.read(it, it, scribes.includes(it) ? ['scribe'] : []));
+    this.#readings = (await Promise.all(all)).flat();
+    return [...this.#readings, this.#observer.readOwn()];
   }
 
   /** Samples the noise, unless the previous sample still waits for a server. */

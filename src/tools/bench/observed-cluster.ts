@@ -1,35 +1,18 @@
 /**
- * Observes a cluster during a benchmark. It queries the servers for the speed of their disks and network links, for
- * their use of processors and disks, and for events such as elections. It uses only network requests, so it works both
- * for a temporary local cluster and for a cluster that was already running.
+ * Describes a cluster to a benchmark: the speed of its disks and links, which server has which role, and events such as
+ * elections. It uses only network requests, so it works for a temporary cluster and for one that was already running.
  */
-import { hostname, networkInterfaces } from 'node:os';
 import { commitQuorumOf } from '../../core/quorum.ts';
-import { isLoopback, splitAddress, workerAt } from '../../net/address.ts';
-import { Peers } from '../../net/rpc/peers.ts';
-import { askUsage, linksOf, measureLinks } from '../../net/rpc/probes.ts';
+import { workerAt } from '../../net/address.ts';
+import { linksOf, measureLinks } from '../../net/rpc/probes.ts';
 import { askEach, probeDiskOf, scribesAmong } from '../../net/rpc/status-queries.ts';
 import { hostStatus } from '../../net/status/process-status.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { timelineOf } from '../../ops/operator/monitor/timeline.ts';
 import { diskIn, type Hardware, hostOf, type ScribeHardware, scribesOn } from '../load/hardware.ts';
-import { type MeasuredSystem, ownReading } from '../load/subject.ts';
+import { type HostNames, HostObserver } from '../load/host-observer.ts';
+import type { MeasuredSystem } from '../load/subject.ts';
 import type { Reading } from '../load/utilization.ts';
-
-/** Maps the address of a host to the name that reports show for it. */
-export type HostNames = Readonly<Record<string, string>>;
-
-/** Returns the name of this host in reports, and a function that names the host of a server. */
-export function hostNaming(names: HostNames): { readonly here: string; hostAt(server: string): string } {
-  const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
-  const here = own.flatMap((address) => names[address] ?? [])[0] ?? hostname();
-  // Name each host by its address, because hosts made from one machine image may all report the same host name.
-  const hostAt = (server: string): string => {
-    const { host } = splitAddress(server);
-    return names[host] ?? (isLoopback(host) || own.includes(host) ? here : host);
-  };
-  return { here, hostAt };
-}
 
 export type Observer = Required<Pick<MeasuredSystem, 'hardware' | 'readings' | 'followers' | 'events'>> & {
   close(): void;
@@ -50,35 +33,32 @@ export async function observe(
   const { configuration } = leader.status;
   const addresses = configuration.scribes.map(({ address }) => address);
   const found = scribesAmong(await askEach(addresses, contacts));
-  const { here, hostAt } = hostNaming(names);
-  const peers = new Peers(contacts);
-  const tried = new Set<string>();
+  const observer = new HostObserver(contacts, names);
+  const { here, peers } = observer;
+  const hostAt = (server: string): string => observer.hostAt(server);
 
-  /** Reads the resource counters of one server. Returns an empty list if the server does not answer. */
-  async function read(id: string, address: string, roles: Reading['roles']): Promise<Reading[]> {
-    const peer = peers.at([address])[0]!;
-    const asked = askUsage(peer).finally(() => tried.add(address));
-    // Do not wait for a server that is probably down, because that would delay each load of the benchmark. A server is
-    // probably down if it was tried before and its link is not open. The request still runs in the background, and
-    // reopens the link if it can.
-    const usage = roles[0] !== 'leader' && tried.has(address) && !peer.isOpen ? null : await asked;
-    if (roles.includes('leader') && usage?.leadingTerm === undefined)
-      leader = await findLeader(contacts).catch(() => leader);
-    return usage === null ? [] : [{ id, host: hostAt(address), roles, usage }];
+  async function readLeader(): Promise<Reading[]> {
+    const read = await observer.read(
+      leader.status.workerId,
+      leader.address,
+      isEmbedded ? ['leader', 'load'] : ['leader'],
+    );
+    if (read[0]?.usage.leadingTerm === undefined) leader = await findLeader(contacts).catch(() => leader);
+    return read;
   }
 
   async function readings(): Promise<Reading[]> {
     const all = await Promise.all([
-      isEmbedded ? [] : [{ ...ownReading(), host: here }],
-      read(leader.status.workerId, leader.address, isEmbedded ? ['leader', 'load'] : ['leader']),
-      ...found.map(({ address, status }) => read(status.scribeId, address, ['scribe'])),
+      isEmbedded ? [] : [observer.readOwn()],
+      readLeader(),
+      ...found.map(({ address, status }) => observer.read(status.scribeId, address, ['scribe'])),
     ]);
     return all.flat();
   }
 
   async function followers(): Promise<Reading[]> {
     const workers = leader.status.workers.map(({ address }) => workerAt(address));
-    const all = await Promise.all(workers.filter((it) => it !== leader.address).map((it) => read(it, it, [])));
+    const all = await Promise.all(workers.filter((it) => it !== leader.address).map((it) => observer.read(it, it, [])));
     return all.flat();
   }
 
@@ -113,5 +93,5 @@ export async function observe(
     timelineOf(
       (await peers.scribes(addresses)).map(({ status }) => ({ by: status.scribeId, events: status.history.events })),
     );
-  return { hardware, readings, followers, events, close: peers.close };
+  return { hardware, readings, followers, events, close: () => observer.close() };
 }
