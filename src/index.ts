@@ -1,6 +1,6 @@
 /**
- * The main entry point. `ReplicatedLog.open` opens a log that survives the loss of a host. {@link startNode} runs an {@link EmbeddedNode} of a cluster inside your program, and a {@link
- * Client} calls a cluster from outside.
+ * The main entry point. `ReplicatedLog.open` opens a log that survives the loss of a host. {@link startNode} runs an
+ * {@link EmbeddedNode} of a cluster inside your program, and a {@link Client} calls a cluster from outside.
  * @packageDocumentation
  */
 

@@ -356,7 +356,8 @@ export class LogReader implements ReadableLog {
    * to 4 MiB ahead of its caller.
    * @example for await (const { index, bytes } of log.read({ reverse: true, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an entry that was already yielded
-   * (the error then has `nextIndex`); BEYOND_TAIL if `from` is above `lastIndex + 1`; CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED.
+   * (the error then has `nextIndex`); BEYOND_TAIL if `from` is above `lastIndex + 1`; CORRUPT, ENTRIES_LOST, IO_ERROR,
+   * BAD_OPTION, CLOSED.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkReadOptions(options);

@@ -19,6 +19,7 @@ export type OpenScribe = ScribeCore & {
     readonly _leader: { readonly key: PeerKey; lastMessageAt: number; readonly linked: boolean } | null;
     readonly _promise: { _term: number };
   };
+  _savedCommit: number;
   readonly _peers: ReadonlyMap<PeerKey, unknown>;
   readonly _waitingVotes: readonly unknown[];
   readonly _hardState: { _held: { readonly write: number; readonly send: Send }[] };
@@ -239,6 +240,9 @@ function complete({ nodes }: Setting, part: ScribePart, count: number): void {
 }
 
 function carryOut(setting: Setting, slot: number, part: ScribePart, { persists, sends, reads }: ScribeEffects): void {
+  // A commit index that came with a request for an immediate reply is never saved here. That later write would
+  // quadruple the states, and writes of commit hints are explored anyway. The simulator has it.
+  part.core._savedCommit = part.core.commit.index;
   for (const persist of persists) part.pending.push({ ...persist, node: writing(setting, part, persist) });
   for (const { to, message } of sends) {
     if (message.kind === 'voteReply' && message.reason === 'granted') granting(part, to, message.requestTerm);

@@ -407,9 +407,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * other sublogs of a `DurableLog` are not copied.
    * @example await logs.log('imported').importFrom(await DurableLog.openReadOnly({ directory: './orders' }));
    * @throws INDEX_TAKEN if this log is in use; SUPERSEDED if the first or last index of `source` changes meanwhile;
-   * any error of reading
-   * `source`; FENCED, BAD_OPTION, FULL, MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
-   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * any error of reading `source`; FENCED, BAD_OPTION, FULL, MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED,
+   * SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async importFrom(source: ReadableLog, options: ImportOptions = {}): Promise<void> {
     checkArgument('source', source, READABLE_LOG);
