@@ -19,12 +19,16 @@ interface Waiter {
  * @throws `run` rethrows the error of its work.
  */
 export class Semaphore {
+  readonly #permits: number;
   #free: number;
   #waiting = 0;
   #first: Waiter | null = null;
   #last: Waiter | null = null;
+  /** The callers of `idle`. */
+  readonly #awaitingIdle: (() => void)[] = [];
 
   constructor(permits: number) {
+    this.#permits = permits;
     this.#free = permits;
   }
 
@@ -53,6 +57,7 @@ export class Semaphore {
         await this.#turn(weight, signal);
       } finally {
         this.#waiting -= 1;
+        this.#reportIdle(); // the wait may have been aborted
       }
     }
     try {
@@ -60,7 +65,21 @@ export class Semaphore {
     } finally {
       this.#free += weight;
       this.#admitWaiters();
+      this.#reportIdle();
     }
+  }
+
+  /** Resolves when no work runs or waits. Work that is added meanwhile is awaited too. */
+  idle(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#awaitingIdle.push(resolve);
+      this.#reportIdle();
+    });
+  }
+
+  #reportIdle(): void {
+    if (this.#awaitingIdle.length === 0 || this.#free < this.#permits || this.#waiting > 0) return;
+    for (const resolve of this.#awaitingIdle.splice(0)) resolve();
   }
 
   #turn(weight: number, signal: AbortSignal | undefined): Promise<void> {

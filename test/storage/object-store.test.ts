@@ -40,6 +40,14 @@ test('a restart finds exactly the objects that were stored concurrently and not 
   assert.equal(readdirSync(folder.pathOf()).length, 4);
 });
 
+test('several callers may wait for the deletions at the same time', async () => {
+  const { store, put, folder } = await open();
+  await put(50, verificationAt(1));
+  store.drop(idAt(50));
+  await Promise.all([store.settled(), store.settled()]);
+  assert.deepEqual(readdirSync(folder.pathOf()), []);
+});
+
 test('a label that is deleted while a tool reads the folder does not count as damaged', async (context) => {
   const { directory, store, put } = await open();
   for (const index of [50, 60]) await put(index, verificationAt(1));

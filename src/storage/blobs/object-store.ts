@@ -264,10 +264,8 @@ export class ObjectStore {
   }
 
   /** Resolves when all queued work has ended, including the deletion of dropped objects. */
-  async settled(): Promise<void> {
-    // The deletion of a label queues the deletion of its chunks.
-    do await this.#turn.run(1, async () => {});
-    while (!this.#turn.isFree);
+  settled(): Promise<void> {
+    return this.#turn.idle();
   }
 
   #add(object: StoredObject): void {
