@@ -14,8 +14,6 @@ export interface Answer {
   readonly name: string;
   /** Which result of a search this answer is. Absent for fixed and sustained loads. */
   readonly kind?: 'maximum' | 'within-p99' | 'queue-depth-1' | 'written' | 'read';
-  /** Which percentile a latency of one load is. Absent for other answers. */
-  readonly percentile?: 'p50' | 'p99';
   /** The number of calls behind a latency. Absent for other units. */
   readonly samples?: number;
   readonly unit: 'writes/s' | 'entries/s' | 'bytes/s' | 'µs';
@@ -59,6 +57,12 @@ export function rangeOf(value: number, seconds: readonly number[]): Answer['rang
   return [value / factor, value * factor];
 }
 
+/** Names the latency of a fixed load. Reports of different builds are compared by these names, so they must not change. */
+export const latencyNameOf = (percentile: 'p50' | 'p99', load: string): string => `Latency, ${percentile}: ${load}`;
+
+/** Whether an answer is the p99 latency of a fixed load. */
+export const isP99 = ({ name }: Answer): boolean => name.startsWith(latencyNameOf('p99', ''));
+
 /** Makes an answer from one metric of a measured load. */
 export function answerOf(
   name: string,
@@ -72,7 +76,5 @@ export function answerOf(
     : result.throughput * (metric === 'bytes/s' ? load.blockSize : 1);
   const seconds = result.perSecond.map((it) => (isLatency ? it[`${metric}Micros`] : it.acknowledged));
   const answer = { name, value, range: rangeOf(value, seconds), time, limit };
-  return isLatency
-    ? { ...answer, unit: 'µs', percentile: metric, samples: result.latencyMicros.count }
-    : { ...answer, unit: metric };
+  return isLatency ? { ...answer, unit: 'µs', samples: result.latencyMicros.count } : { ...answer, unit: metric };
 }

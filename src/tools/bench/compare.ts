@@ -11,6 +11,7 @@ import type { Answer } from './answer.ts';
 import { ALONE, hostsTable, quorumCells } from './host-tables.ts';
 import { openCurves, openPoints, searchedRates } from './load-curves.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
+import { runPage } from './run-page.ts';
 import { headingOf, subjectOf } from './run-table.ts';
 import {
   absencesOf,
@@ -37,7 +38,9 @@ export function parseRun(text: string): BenchRun | null {
   try {
     const run: BenchRun = JSON.parse(text);
     if (run.schema !== RUN_SCHEMA) return null;
-    comparisonOf([{ name: '', run }]); // throws if a field is missing that a comparison needs
+    // These calls throw if a field is missing that a page needs.
+    comparisonOf([{ name: '', run }]);
+    runPage(run);
     const values = run.answers.flatMap(({ value, range }) => [value, ...(range === null ? [] : [range[0], range[1]])]);
     return values.every((it) => Number.isFinite(it) && it >= 0) ? run : null;
   } catch {

@@ -17,10 +17,10 @@ import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
 import {
   besideOf,
-  headingOf,
   limitsOf,
   placeOf,
   resultsTable,
+  setupOf,
   stagesTable,
   subjectOf,
   tablesOf,
@@ -219,7 +219,7 @@ export function runPage(run: BenchRun): Page {
     summary: [
       ...limitsOf(run),
       ...noticesOf(run),
-      `${headingOf(run)}; version ${version} on Node ${node}; ${time.slice(0, 16).replace('T', ' ')} UTC.`,
+      `${[`Version ${version} on Node ${node}`, ...setupOf(run)].join('; ')}; ${time.slice(0, 16).replace('T', ' ')} UTC.`,
     ],
     // The page embeds the raw report. For a sustained load, the steps are left out: such a load can last a day, and the
     // histograms of all its steps would overwhelm a browser.

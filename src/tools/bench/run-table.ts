@@ -196,7 +196,7 @@ export function subjectOf({ steps, hardware, disk, environment: { scribes } }: B
   if (scribes === null) return `${LOADS[workload]} ${isReading(workload) ? 'from' : 'to'} ${mode}`;
   const isShared = hardware.scribes.some((it) => sharersOf(hardware, it).length > 1);
   const drives = isShared ? ` that share ${formatCounted(onePerDrive(hardware).length, 'drive')}` : '';
-  return `${LOADS[workload]} to ${formatCounted(scribes, 'scribe')}${drives}`;
+  return `${LOADS[workload]} ${workload === 'log' ? 'on' : 'to'} ${formatCounted(scribes, 'scribe')}${drives}`;
 }
 
 /** Names the directory, the device and the file system, if the run has started the system itself. */
@@ -217,8 +217,11 @@ const MODES: Readonly<Record<string, string>> = {
   'running cluster': 'a running cluster',
 };
 
-/** Returns a one-line heading that describes the workload and the system under test. */
-export function headingOf(run: BenchRun): string {
+/** Describes the workload and the system under test in one line. */
+export const headingOf = (run: BenchRun): string => [subjectOf(run), ...setupOf(run)].join('; ');
+
+/** Says how the calls have travelled, and how they were written. */
+export function setupOf(run: BenchRun): string[] {
   const { mode, compressibility } = run.steps.at(-1)!.load;
   const { scribes, writeMode, transport, directIo } = run.environment;
   const system = [
@@ -226,5 +229,5 @@ export function headingOf(run: BenchRun): string {
     compressibility > 0 && `values ${compressibility} % compressible`,
     writeMode !== null && `disk writes by ${writeMode}${directIo === false ? ', buffered' : ''}`,
   ];
-  return [subjectOf(run), ...system.filter(Boolean)].join('; ');
+  return system.filter((clause) => clause !== false);
 }

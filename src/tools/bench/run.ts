@@ -23,7 +23,7 @@ import { SpaceWatch } from '../load/space.ts';
 import type { MeasuredSystem, Subject } from '../load/subject.ts';
 import { isReading } from '../load/workload.ts';
 import type { MachineCosts } from '../machine/costs.ts';
-import { type Answer, answerOf } from './answer.ts';
+import { type Answer, answerOf, latencyNameOf } from './answer.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
 import {
   type BenchReport,
@@ -63,7 +63,7 @@ export interface BenchRun {
   readonly disk?: DiskProbe;
   /** The cost of each command. Present only if the run used the user's own state machine. */
   readonly machine?: MachineCosts;
-  /** False if the run was aborted, or if it ended early because all calls of a load failed. */
+  /** False if the run was aborted, if all calls of a load failed, or if the writes could not be read back. */
   isComplete: boolean;
   /** The result of reading the acknowledged writes back after the run. Null if they were not read back. */
   readBack: ReadBack | null;
@@ -114,7 +114,7 @@ export const fixedLoads =
       begin(`${at + 1} of ${steps.length}, ${callersOf(step)}`);
       const report = await measure(step);
       const latencies = (['p50', 'p99'] as const).map((it) => ({
-        ...answerOf(`Latency, ${it}: ${name}`, it, report),
+        ...answerOf(latencyNameOf(it, name), it, report),
         limit: null,
       }));
       const throughput = answerOf(
@@ -189,8 +189,12 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   } catch (error) {
     if (run.steps.length === 0 || !isScriptoriumError(error) || error.code !== 'ABORTED') throw error;
   }
-  // If calls have failed, the system may be down, so reading back may fail too. Return the report anyway in that case.
-  const hasFaults = run.steps.some(({ result }) => faultsOf(result).length > 0);
-  const readBack = () => subject.readBack().catch((error) => (hasFaults ? null : Promise.reject(error)));
-  return options.signal.aborted ? run : { ...run, isComplete: !signal.aborted, readBack: await readBack() };
+  if (options.signal.aborted) return run;
+  try {
+    return { ...run, isComplete: !signal.aborted, readBack: await subject.readBack() };
+  } catch (error) {
+    // The system may be down by now. The measurements are still worth a report.
+    options.note(`bench: the writes could not be read back: ${(error as Error).message}`);
+    return run;
+  }
 }

@@ -24,7 +24,7 @@ import { absencesIn } from '../load/utilization.ts';
 import { isReading } from '../load/workload.ts';
 import { refusalsOf } from '../machine/costs.ts';
 import { describeErrors } from '../machine/errors.ts';
-import type { Answer } from './answer.ts';
+import { type Answer, isP99 } from './answer.ts';
 import type { Limit } from './limit.ts';
 import { type BenchReport, callersOf, failedCalls, isKeptUp } from './report.ts';
 import type { BenchRun } from './run.ts';
@@ -84,11 +84,11 @@ export const formatRange = ({ unit, range }: Answer): string =>
 const isComplete = ({ acknowledged, found, inSnapshot }: ReadBack): boolean => found + inSnapshot === acknowledged;
 
 function foundOf(readBack: ReadBack): string {
-  const { of, acknowledged, found, inSnapshot } = readBack;
+  const { of, acknowledged, found, inSnapshot, problem = '' } = readBack;
   const share = isComplete(readBack) ? 'all' : `only ${formatCount(found + inSnapshot)} of`;
   const what = of === 'keys' ? 'keys hold their last acknowledged value' : 'acknowledged writes are accounted for';
   const where = `: ${formatCount(found)} were read back, and the older ones were dropped to save space`;
-  return `${share} ${formatCount(acknowledged)} ${what}${inSnapshot === 0 ? '' : where}`;
+  return clauses(`${share} ${formatCount(acknowledged)} ${what}${inSnapshot === 0 ? '' : where}`, problem);
 }
 
 const clauses = (...all: string[]): string => all.filter((text) => text !== '').join('; ');
@@ -283,7 +283,7 @@ export function hiddenStallsOf(run: BenchRun): string[] {
 
 /** Warns if a p99 that is itself a result, or that decided a result, has too few samples. */
 function fewSamplesOf(run: BenchRun): string[] {
-  const showsP99 = ({ kind, percentile }: Answer): boolean => kind === 'within-p99' || percentile === 'p99';
+  const showsP99 = (answer: Answer): boolean => answer.kind === 'within-p99' || isP99(answer);
   const decided = run.answers.filter((answer) => answer.value > 0 && showsP99(answer));
   return decided.flatMap((answer) => doubtsAboutSamples(stepOf(run, answer).result.latencyMicros, 'p99')).slice(0, 1);
 }

@@ -4,7 +4,7 @@
  */
 import { median } from '../../base/statistics.ts';
 import { MIN_VALUES, rangeOfMedian } from '../load/median-range.ts';
-import type { Answer } from './answer.ts';
+import { type Answer, isP99 } from './answer.ts';
 import type { BenchRun } from './run.ts';
 import { malfunctionOf } from './summary.ts';
 
@@ -29,7 +29,7 @@ export async function inTurns(
     const shown = runs[side]!.find((run) => malfunctionOf(run) !== null) ?? runs[side]!.at(-1)!;
     // The p99 of a short run says more about the host's other programs than about the side.
     const answers = shown.answers
-      .filter(({ percentile }) => percentile !== 'p99')
+      .filter((answer) => !isP99(answer))
       .map((answer): Answer => {
         const before = valuesOf(0, answer.name);
         const base = median(before)!;

@@ -24,6 +24,8 @@ export interface ReadBack {
   readonly found: number;
   /** Number of acknowledged entries that a snapshot has replaced in the log. They cannot be looked for. */
   readonly inSnapshot: number;
+  /** The first record that was wrong or could not be read, in words. Absent if none is known. */
+  readonly problem?: string;
 }
 
 const CHUNK_ENTRIES = 1 << 16;
@@ -81,16 +83,21 @@ export class Acknowledgements {
     const { firstIndex, lastIndex } = await log.status();
     let inSnapshot = 0;
     for (let index = 1; index < firstIndex; index += 1) if (this.#sequenceAt(index) !== null) inSnapshot += 1;
-    const { intact } = await verifyRecords(log, {
+    let found = 0;
+    const { problem } = await verifyRecords(log, {
       from: firstIndex,
       to: lastIndex,
       isAsWritten: (index, bytes) => {
         const sequence = this.#sequenceAt(index);
-        return sequence !== null && bytes.equals(entry(sequence));
+        // A call that has failed may have left a record too. Nothing was promised about that record.
+        if (sequence === null) return true;
+        const isSame = bytes.equals(entry(sequence));
+        if (isSame) found += 1;
+        return isSame;
       },
       onIntact: () => signal?.throwIfAborted(),
     });
-    return { of: 'entries', acknowledged: this.count, found: intact, inSnapshot };
+    return { of: 'entries', acknowledged: this.count, found, inSnapshot, ...(problem !== null && { problem }) };
   }
 
   /**
