@@ -18,7 +18,7 @@ groups:
           summary: The {{ $labels.role }} at {{ $labels.instance }} cannot do its work. Its `/readyz` says why.
           docs: docs/reference/alarms.md#{{ if eq $labels.role "scribe" }}idle-scribe{{ else }}worker-not-ready{{ end }}
       - alert: ScriptoriumIsNotHealthy
-        expr: max by (code) (scriptorium_alarms{severity="bad"}) > 0
+        expr: max by (code) (scriptorium_alarms{severity="bad",code!="no-leader"}) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
