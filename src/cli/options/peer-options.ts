@@ -24,7 +24,10 @@ export const peerOptions = {
   }),
 };
 
-/** The options with which a server forms or finds its cluster. A command asks every address of a name, so it needs no count. */
+/**
+ * The options with which a server forms or finds its cluster. A server cannot tell whether a DNS name lists all voters
+ * yet, so it may also need `--peer-count`. Other commands need only servers that answer.
+ */
 export const serverPeerOptions = {
   ...peerOptions,
   peerCount: integer({

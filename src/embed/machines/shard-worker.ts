@@ -28,7 +28,7 @@ import { watchServers } from '../watch-servers.ts';
 import { type CallTarget, WORKER_REQUESTS } from '../worker-requests.ts';
 import type { FromShard, Reports, ShardData, ToShard } from './messages.ts';
 
-/** The interval at which a ready worker is checked. Becoming unready is not always announced. */
+/** A worker that is not ready reports a new reason at most this often. */
 const CHECK_MILLIS = 1000;
 
 const data = workerData as ShardData;

@@ -23,7 +23,7 @@ const POLLS_BEFORE_SEARCH = 5;
 export interface Searching {
   readonly access: Access;
   readonly alarms: Alarms;
-  /** Allows a rest only while this scribe hears from a leader. */
+  /** Lets an idle scribe poll less often. It must allow that only while the scribe hears from a leader. */
   readonly rest: Rest;
   readonly storageUuid: StorageUuid;
   /** `host:port` at which this scribe can be reached now. */
@@ -43,7 +43,7 @@ export class WorkerSearch {
   readonly #peers: Peers;
   #polls: PeriodicTask | null = null;
   /** The number of consecutive polls that found this scribe at a new address and without a leader. */
-  #failedSearches = 0;
+  #pollsWithoutLeader = 0;
   /** True while this scribe dials workers itself. */
   #calls = false;
   #stopped = false;
@@ -74,10 +74,10 @@ export class WorkerSearch {
     const isLed = this.#searching.isLed();
     const workers = this.#searching.workers().map((worker) => worker.address);
     if (isLed) void known.note(workers);
-    this.#failedSearches = hasMoved && !isLed ? this.#failedSearches + 1 : 0;
+    this.#pollsWithoutLeader = hasMoved && !isLed ? this.#pollsWithoutLeader + 1 : 0;
     if (!hasMoved && this.#calls) this.#call([]);
     const pollsBeforeSearch = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;
-    if (this.#failedSearches < pollsBeforeSearch) return;
+    if (this.#pollsWithoutLeader < pollsBeforeSearch) return;
     const others = members.filter((member) => member.storageUuid !== storageUuid);
     const answers = await this.#peers.scribes(others.map((other) => other.address));
     const named = answers.flatMap(({ status }) => [

@@ -222,6 +222,7 @@ function formerPeers({ name }: Peering, own: Peer, { bootstrapPromises }: Blank)
   return known.filter((address) => address !== own.address && !name.addresses.includes(address)).map(peerAt);
 }
 
+/** Returns why this scribe must not help to form a new cluster: an option forbids it, or its certificate names one cluster. */
 function banOf({ neverForm }: Volume, certified: CertifiedName | undefined): FormingBan | undefined {
   if (neverForm === true) return 'option';
   return certified === undefined || isRealm(certified.clusterId) ? undefined : 'certificate';

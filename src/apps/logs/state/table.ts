@@ -324,7 +324,10 @@ export class LogTable {
     this.#change(log, { epochs: epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex }) });
   }
 
-  /** A machine declares its logs before any entry has told it the time. So their records get their ids from here on. */
+  /**
+   * Ids are counted from a base, which comes from an entry's timestamp. But a typed machine declares its logs before the
+   * first entry, so their ids lack that base. Each of those logs that is still empty therefore begins a new epoch here.
+   */
   #setIdBase(timestampMillis: number): void {
     this.#idBase = (timestampMillis % ID_BASE_PERIOD_MILLIS) * 1000 + 1;
     this.#lastId = Math.max(this.#lastId, this.lowestNumber);
@@ -510,6 +513,10 @@ export class LogTable {
     return DONE;
   }
 
+  /**
+   * Stores a cursor for a reader, so that no trim drops the records that the reader still needs. This is not the hold of a
+   * restored cluster (`isHeld`).
+   */
   #hold(name: string, { name: cursor, position }: Cursor): Answer {
     if (!this.#logs.has(name)) return DONE;
     const log = this.#open(name);
@@ -535,7 +542,10 @@ export class LogTable {
     return { status: STATUS.neededBySnapshot, value: this.hidden.snapshotOf(name)!.index + 1 };
   }
 
-  /** Drops what no reader holds, and returns the number of other records. The flusher drops those later. */
+  /**
+   * Readers may still need some of the records up to `wanted`. Drops the rest now, and returns how many had to stay. The
+   * flusher, a background job, drops those once the readers have passed them.
+   */
   #trim(name: string, wanted: number, dropsUnread: boolean): number {
     const log = this.#toChange(name);
     if (log === undefined) return 0;
@@ -763,7 +773,10 @@ export class LogTable {
   }
 }
 
-/** A cursor that is set to the very record on which its change is based reads that record's log. */
+/**
+ * A cursor may be stored in one log and track another, its source. If the cursor moves to the index that `basedOn` names,
+ * the log of that record is taken as its source.
+ */
 const sourceIn = (basedOn: RecordId | undefined, { position }: Cursor): string | undefined =>
   basedOn?.index === position ? basedOn.log : undefined;
 

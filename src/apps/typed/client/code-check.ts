@@ -1,5 +1,6 @@
 /**
- * Keeps a call from running under rules that understand it differently from its caller.
+ * During a deploy, a caller may expect a newer state machine than the cluster runs. This file holds back the calls that
+ * the running code would misunderstand.
  *
  * An application that embeds a node ships its routes and its state machine in one release. During a rolling deploy,
  * the restarted copies have the new routes while the cluster still runs the old machine. The compiler has checked their
@@ -9,7 +10,7 @@
  * - If it is the caller's own code, every call may run.
  * - If it has replaced the caller's code, the caller is an old one, and every call may run too. New code is written with
  *   its old callers in mind, and its schemas refuse what it no longer accepts.
- * - Otherwise the running rules answer, as with any service. But a call whose handler the running code lacks, or has in
+ * - Otherwise the running code answers, as with any service. But a call whose handler the running code lacks, or has in
  *   another `revision`, waits for the deploy. It is refused with CODE_DIFFERS if the deploy does not come in time.
  *
  * A deploy may come between the decision and the call. So each call names the code that it was decided for, and the

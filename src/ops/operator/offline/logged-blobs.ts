@@ -1,7 +1,7 @@
 /**
- * A data blob that a scribe's folder lacks need not be lost. Its newest blocks may still lie in the log, and a cold data
- * blob may have moved to the archive. Only the log tells these cases from a loss. This file reads it for that purpose,
- * without a lock, so the scribe may be running.
+ * Large values are kept beside the log, in files called data blobs. A missing file need not mean a loss. Its newest blocks
+ * may still lie in the log, or it may have moved to the archive, and is then called cold. Only the log tells these cases
+ * from a loss. This file reads it for that purpose, without a lock, so the scribe may be running.
  */
 import { resolve } from 'node:path';
 import { addon } from '../../../base/addon/addon.ts';
