@@ -11,7 +11,10 @@ const folder = await mkdtemp(join(tmpdir(), 'durable-map-'));
 after(() => rm(folder, { recursive: true }));
 
 /** Opens the log `name`, and gives `use` a function that makes a copy of the map. Closes the log afterwards. */
-async function withLog(name: string, use: (newCopy: () => DurableMap) => Promise<void>): Promise<void> {
+async function withLog(
+  name: string,
+  use: (newCopy: () => DurableMap, log: DurableLog) => Promise<void>,
+): Promise<void> {
   // The folder for temporary files may be in memory, where there is no direct I/O.
   const log = await DurableLog.open({ directory: join(folder, name), create: true, allowBuffered: true });
   const following: Promise<void>[] = [];
@@ -20,7 +23,7 @@ async function withLog(name: string, use: (newCopy: () => DurableMap) => Promise
       const map = new DurableMap(log);
       following.push(map.follow());
       return map;
-    });
+    }, log);
   } finally {
     await log.close();
     await Promise.all(following);
@@ -33,7 +36,8 @@ test('every key survives a restart', async () => {
     const map = newCopy();
     await Promise.all(keys.map((key) => map.set(key, key.toUpperCase())));
   });
-  await withLog('restart', async (newCopy) => {
+  await withLog('restart', async (newCopy, log) => {
+    assert.ok(await log.loadSnapshot(), 'the restart begins with a snapshot');
     const map = newCopy();
     for (const key of keys) assert.equal(await map.get(key), key.toUpperCase());
   });

@@ -60,7 +60,7 @@ export class DurableMap {
     if (index % ENTRIES_PER_SNAPSHOT !== 0) return;
     // A snapshot that fails loses nothing, because the log then keeps its entries.
     const capture = () => ({ index: this.#index, pieces: [...this.#map].map(encode) });
-    this.#log.saveSnapshot(capture, { fence }).catch((error) => console.error('no snapshot was saved', error));
+    await this.#log.saveSnapshot(capture, { fence }).catch((error) => console.error('no snapshot was saved', error));
   }
 
   async #reach(index: number): Promise<void> {
