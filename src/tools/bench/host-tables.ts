@@ -86,7 +86,7 @@ export function threadsTable(utilization: readonly Utilization[], load: string):
   );
   return {
     title: `Processors by thread: ${load}`,
-    note: 'Shares of the time; the bar is that of running. A thread that always runs or waits for a processor can do no more.',
+    note: 'Shares of the time. A thread that always runs or waits for a processor can do no more.',
     head: ['process', 'thread', 'running', 'waiting', 'host', 'host busy'],
     rows: threads.map(({ host, processors, id, roles, name, running, waiting }) => [
       id === 'load' ? id : `${id} (${roles.join(', ')})`,

@@ -103,7 +103,7 @@ export function layersTable(run: BenchRun, probe: DiskProbe): Table {
     note:
       `The logs append ${formatSize(SMALL_BYTES)} with ${formatCount(QUESTIONS[1].load.queueDepth)} in flight, and ` +
       `${formatSize(LARGE.blockSize)} with ${LARGE.queueDepth}. The disk alone writes ${formatSize(smallest)} and 1 MiB, ` +
-      `with up to ${deepest} in flight. A log is faster at small appends, because it joins them into one write.`,
+      `with up to ${deepest} in flight, in its fastest write mode. A log is faster at small appends, because it joins them into one write.`,
   };
 }
 

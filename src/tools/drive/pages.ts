@@ -77,7 +77,7 @@ function burnInResults(report: BurnInReport): Tile[] {
     {
       label: 'Usual p99',
       value: formatMicros(median(points.flatMap(({ p99Micros }) => p99Micros || [])) ?? 0),
-      note: `the slowest of ${formatCounted(recordsOf(points), 'write')} took ${formatMicros(longest)}`,
+      note: `the median over the run; the slowest of ${formatCounted(recordsOf(points), 'write')} took ${formatMicros(longest)}`,
     },
   ];
 }

@@ -17,6 +17,7 @@ import {
   statsOf,
 } from '../../../net/status/services.ts';
 import type { GroupStatus } from '../format/groups.ts';
+import { isHidden } from '../format/hidden-logs.ts';
 
 /** One named log in a `LogsStatus`. */
 export interface LogStats {
@@ -156,13 +157,16 @@ function describeDataBlobs({
   return `${all} (${warm} on all scribes, ${formatBytes(coldBytes)} left to the archive)`;
 }
 
+/** The name of a hidden log would mean nothing to a user. */
+const shownName = ({ name }: LogStats): string => (isHidden(name) ? "a log's snapshot or import" : name);
+
 function describeLogs(logs: LogsStatus): string {
   const { count, bytes, storage, flushError } = logs;
   const [largest] = logs.largest;
   const [busiest] = logs.busiest;
   const parts = [`${formatCounted(count, 'named log')}, ${formatBytes(bytes)}`];
-  if (largest !== undefined) parts.push(`largest ${largest.name} (${formatBytes(largest.bytes)})`);
-  if (busiest !== undefined) parts.push(`busiest ${busiest.name} (${formatCount(busiest.recordsPerSecond)}/s)`);
+  if (largest !== undefined) parts.push(`largest ${shownName(largest)} (${formatBytes(largest.bytes)})`);
+  if (busiest !== undefined) parts.push(`busiest ${shownName(busiest)} (${formatCount(busiest.recordsPerSecond)}/s)`);
   if (storage !== undefined && storage.dataBlobs > 0) parts.push(describeDataBlobs(storage));
   if (flushError !== undefined) parts.push(`FLUSHING FAILS: ${flushError}`);
   return parts.join('; ');
@@ -205,7 +209,7 @@ const logTable = (
 ): StatusTable => ({
   title,
   head: ['log', column],
-  rows: logs.map((log) => ({ health: 'good', why: '', cells: [shortened(log.name), cellOf(log)] })),
+  rows: logs.map((log) => ({ health: 'good', why: '', cells: [shortened(shownName(log)), cellOf(log)] })),
 });
 
 const groupTable = (groups: readonly GroupStats[]): StatusTable => ({
