@@ -107,8 +107,9 @@ for (const manager of rotation.shareOf(MANAGERS, ({ name }) => name))
     });
 
     test('names every library that the commands load, in its list of dependencies and in its SBOM', async () => {
-      // The demo starts nodes, puts load on them and stops them.
+      // The demo's nodes have a logger of their own. The help of `node` loads that command's modules, and so pino.
       scriptorium('demo', '--seconds', '2', '--queue-depth', '1');
+      scriptorium('node', '--help');
       scriptorium('certificate', 'init', '--dir', 'with-tls');
       const loaded = packagesIn(readFileSync(loadedFiles, 'utf8'));
       for (const name of ['@peculiar/asn1-x509', 'commander', 'hdr-histogram-js', 'node-gyp-build', 'pino'])
