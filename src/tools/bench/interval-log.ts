@@ -1,7 +1,6 @@
 /**
  * Formats a benchmark run as an HdrHistogram interval log, with one latency histogram for each second of a load, and
- * one more for the calls that ended after the load. Many existing
- * tools can merge and plot such logs.
+ * one more for the calls that ended after the load. Many existing tools can merge and plot such logs.
  */
 import { countsOf } from '../load/latencies.ts';
 import type { BenchRun } from './run.ts';

@@ -79,7 +79,7 @@ export async function measureTarget<Answer>(
   using sampler = startSampler(system.pids);
   const result = await runLoad(target, {
     ...options,
-    onStart: (_recorder) => {
+    onStart: () => {
       readings.push(system.readings());
       cpu -= totalCpuSeconds(system.pids);
       startMillis = performance.now();

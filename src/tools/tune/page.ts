@@ -65,8 +65,7 @@ function settingsTile({ workload, settings, choice: { blocksInFlight } }: TuneRe
   if (workload !== 'journal')
     return phraseTile('Settings', 'keep the defaults: the leader adapts its batches to the load');
   const others = settings.map((it) => `${it.blocksInFlight} gave ${times(it.blocksInFlight)}`).join(' and ');
-  if (others === '')
-    return phraseTile('Settings', 'not compared: there was no time for enough rounds; give more --seconds');
+  if (others === '') return phraseTile('Settings', 'not compared: too few rounds had answers; give more --seconds');
   return settings.some(({ ratio }) => ratio.median > 1 + WORTH)
     ? phraseTile('Settings', `no clear gain: blocksInFlight ${others}, but the rounds varied too much`)
     : phraseTile('Settings', `the defaults are as good: blocksInFlight ${others}`);

@@ -16,8 +16,8 @@ export interface Candidate extends Load {
   readonly blocksInFlight: number | null;
 }
 
-/** Collects the windows of one candidate. */
-export class Series {
+/** The trial of one candidate, which collects its windows. */
+export class Trial {
   readonly candidate: Candidate;
   readonly windows: Pick<Point, 'throughput' | 'latencyMicros'>[] = [];
   /** The result so far. Null until a window has had answers and no failure. */
@@ -51,4 +51,4 @@ export class Series {
   }
 }
 
-export const pointsOf = (all: readonly Series[]): readonly Point[] => all.flatMap(({ point }) => point ?? []);
+export const pointsOf = (all: readonly Trial[]): readonly Point[] => all.flatMap(({ point }) => point ?? []);

@@ -37,7 +37,7 @@ import {
   WORTH,
   withMargin,
 } from './load-choice.ts';
-import { type Candidate, pointsOf, Series } from './rounds.ts';
+import { type Candidate, pointsOf, Trial } from './rounds.ts';
 
 const TUNE_SCHEMA = 6;
 
@@ -182,7 +182,7 @@ export function loadsFor(blockSize: number, batches: readonly number[] = BATCHES
 }
 
 /** Whether a measurement at a fixed `rate` has kept up, and has met the goal. */
-const holds = (goal: Goal, rate: number, { throughput, latencyMicros }: Series['windows'][number]): boolean =>
+const holds = (goal: Goal, rate: number, { throughput, latencyMicros }: Trial['windows'][number]): boolean =>
   throughput >= KEPT_UP * rate && keeps(goal, latencyMicros);
 
 /** One execution of `scriptorium tune`. Call `run` once. */
@@ -237,7 +237,7 @@ export class Tuning {
 
   async #findAnswer(hardware: Hardware) {
     const { seconds } = this.#options;
-    await this.#measure(new Series({ queueDepth: 64, batch: 1 }), seconds * SHARES.warmup, SHORTEST_WINDOW_SECONDS);
+    await this.#measure(new Trial({ queueDepth: 64, batch: 1 }), seconds * SHARES.warmup, SHORTEST_WINDOW_SECONDS);
     const { points, chosen } = await this.#chooseLoad();
     this.#fitWindowTo(chosen.latencyMicros.p50);
     const limit = await this.#limitOf(chosen, hardware);
@@ -253,7 +253,7 @@ export class Tuning {
   async #chooseLoad(): Promise<{ readonly points: readonly Point[]; readonly chosen: Point }> {
     const { subject, goal, blockSize, batches } = this.#options;
     const loads = loadsFor(blockSize, isMachine(subject) ? [1] : batches);
-    const sweep = loads.map((load) => new Series(load));
+    const sweep = loads.map((load) => new Trial(load));
     this.#step = () => 'trying batch sizes and queue depths';
     await this.#takeTurns(sweep, SHARES.sweep, ({ candidate, point }) => {
       // Measure each load with `batch` 1 at least once, so that the report has the whole curve for that batch size.
@@ -261,9 +261,9 @@ export class Tuning {
     });
     // Measure all loads near the best again, and use only their new results. If the best result drops, more loads may
     // come near it, and these are measured again too.
-    const again = loads.map((load) => new Series(load));
+    const again = loads.map((load) => new Trial(load));
     const latest = (): readonly Point[] => sweep.flatMap((first, at) => again[at]!.point ?? first.point ?? []);
-    const isContender = ({ candidate }: Series): boolean =>
+    const isContender = ({ candidate }: Trial): boolean =>
       contendersOf(latest(), goal).some((point) => isSameLoad(point, candidate));
     this.#step = () => 'measuring the best loads again';
     await this.#takeTurns(again, SHARES.contenders, isContender);
@@ -290,8 +290,8 @@ export class Tuning {
 
   async #compareSettings(load: Load): Promise<TuneReport['settings']> {
     if (this.#options.subject.reopen === undefined) return [];
-    const defaults = new Series(load);
-    const others = OTHER_BLOCKS_IN_FLIGHT.map((blocksInFlight) => new Series({ ...load, blocksInFlight }));
+    const defaults = new Trial(load);
+    const others = OTHER_BLOCKS_IN_FLIGHT.map((blocksInFlight) => new Trial({ ...load, blocksInFlight }));
     this.#step = () => 'trying other settings';
     await this.#takeTurns([defaults, ...others], SHARES.settings, () => true, MIN_VALUES);
     return others.flatMap(({ candidate, throughputs }) => {
@@ -306,11 +306,11 @@ export class Tuning {
    * so only the confirmation judges all calls together.
    */
   async #findRate(load: Omit<Candidate, 'rate'>, throughput: number): Promise<number> {
-    const all = RATES.map((share) => new Series({ ...load, rate: rounded(share * throughput) }));
+    const all = RATES.map((share) => new Trial({ ...load, rate: rounded(share * throughput) }));
     this.#step = () => 'trying rates of arrivals';
     await this.#takeTurns(all, SHARES.rates, () => true);
     const goal = withMargin(this.#options.goal);
-    const mostlyHolds = ({ candidate, windows }: Series): boolean =>
+    const mostlyHolds = ({ candidate, windows }: Trial): boolean =>
       2 * windows.filter((window) => holds(goal, candidate.rate!, window)).length > windows.length;
     return (all.find(mostlyHolds) ?? all.at(-1)!).candidate.rate!;
   }
@@ -323,17 +323,17 @@ export class Tuning {
     let failedCalls = 0;
     let rate = firstRate;
     for (let attempt = 0; attempt < CONFIRMATION.attempts && !found.choice.isKept; attempt += 1) {
-      const series = new Series({ ...load, rate });
+      const trial = new Trial({ ...load, rate });
       this.#step = () =>
         `confirming ${formatCount(rate)}/s with batch ${load.batch} and queue depth ${load.queueDepth}`;
       for (let round = 0; round < CONFIRMATION.rounds && !this.#signal.aborted; round += 1) {
         this.#readings.push(await this.#noise.sample());
-        await this.#measure(series, Math.min(each, LONGEST_WINDOW_SECONDS) * SETTLING_PART, each);
+        await this.#measure(trial, Math.min(each, LONGEST_WINDOW_SECONDS) * SETTLING_PART, each);
       }
-      failedCalls += series.failedCalls;
-      if (series.point === null) break;
-      const rounds = series.throughputs;
-      const confirmed = { ...series.point, throughput: mean(rounds) };
+      failedCalls += trial.failedCalls;
+      if (trial.point === null) break;
+      const rounds = trial.throughputs;
+      const confirmed = { ...trial.point, throughput: mean(rounds) };
       const isKept = rounds.length === CONFIRMATION.rounds && holds(goal, rate, confirmed);
       found = { choice: { point: confirmed, rate, blocksInFlight, isKept }, rounds };
       const factor = goal === null ? 1 : goal.belowMicros / confirmed.latencyMicros[goal.percentile];
@@ -371,15 +371,15 @@ export class Tuning {
   }
 
   /**
-   * Measures `all` in rounds of one window for each series. The order is reversed in every other round.
+   * Measures `all` in rounds of one window for each trial. The order is reversed in every other round.
    * @param share - For how long, as a share of the tuning's total duration.
-   * @param worthwhile - A series is skipped while this returns false for it.
+   * @param worthwhile - A trial is skipped while this returns false for it.
    * @param minRounds - This many rounds are completed even if time has run out.
    */
   async #takeTurns(
-    all: readonly Series[],
+    all: readonly Trial[],
     share: number,
-    worthwhile: (series: Series) => boolean,
+    worthwhile: (trial: Trial) => boolean,
     minRounds = 1,
   ): Promise<void> {
     const seconds = share * this.#options.seconds;
@@ -388,16 +388,16 @@ export class Tuning {
     const window = Math.max(this.#shortestWindow, Math.min(LONGEST_WINDOW_SECONDS, each / (1 + SETTLING_PART)));
     for (let round = 1; all.some(worthwhile); round += 1) {
       this.#readings.push(await this.#noise.sample());
-      for (const series of round % 2 === 1 ? all : all.toReversed()) {
+      for (const trial of round % 2 === 1 ? all : all.toReversed()) {
         if ((round > minRounds && performance.now() >= end) || this.#signal.aborted) return;
-        if (worthwhile(series)) await this.#measure(series, window * SETTLING_PART, window);
+        if (worthwhile(trial)) await this.#measure(trial, window * SETTLING_PART, window);
       }
     }
   }
 
-  /** Measures one window, and adds it to the series unless the tuning was aborted during the window. */
-  async #measure(series: Series, warmupSeconds: number, seconds: number): Promise<void> {
-    const { candidate } = series;
+  /** Measures one window, and adds it to the trial unless the tuning was aborted during the window. */
+  async #measure(trial: Trial, warmupSeconds: number, seconds: number): Promise<void> {
+    const { candidate } = trial;
     const { blocksInFlight } = candidate;
     const signal = this.#signal;
     const recorded = await this.#attempt(async () => {
@@ -406,7 +406,7 @@ export class Tuning {
       this.#blocksInFlight = blocksInFlight;
       return await runLoad(this.#targetOf(candidate), { ...candidate, warmupSeconds, seconds, signal });
     });
-    if (recorded !== null && !signal.aborted) series.add(recorded);
+    if (recorded !== null && !signal.aborted) trial.add(recorded);
   }
 
   #reportProgress(): void {
