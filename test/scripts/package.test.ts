@@ -180,7 +180,8 @@ describe('an installed package', () => {
     mkdirSync(join(ROOT, 'build'), { recursive: true });
     folder = mkdtempSync(join(ROOT, 'build', 'installed-'));
     cpSync(join(ROOT, 'dist', 'src'), join(folder, 'dist', 'src'), { recursive: true });
-    for (const name of ['package.json', 'native']) cpSync(join(ROOT, name), join(folder, name), { recursive: true });
+    for (const name of ['package.json', 'dist/binding.gyp'])
+      cpSync(join(ROOT, name), join(folder, name), { recursive: true });
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
