@@ -177,7 +177,10 @@ const benchTurns = defineCommand({
     };
     const runs = await inTurns(rounds, measure).finally(progress.end);
     return await compare(
-      namesOf(given).map((name, side) => ({ name, run: runs[side]! })),
+      namesOf(given.map((path) => path.replace(/\/dist\/src\/cli\/main\.js$/, ''))).map((name, side) => ({
+        name,
+        run: runs[side]!,
+      })),
       shown,
     );
   },
