@@ -78,7 +78,7 @@ test('a checkout compares uWebSockets.js with the default transport', { skip: UW
     'uws',
     ...flags.split(' '),
   );
-  assert.match(stdout, /^queue depth 4: the rate is \S+ × uws$/m);
+  assert.match(stdout, /^queue depth 4: the rate is \S+ × uws\.$/m);
 });
 
 test('bench without options measures three layers, and `bench show` prints the same again', async () => {
@@ -132,7 +132,7 @@ test('bench compare succeeds when both reports are the same', async () => {
 test('bench compare exits with 2 when a file is not a report', async () => {
   const before = await reportOf('before.json', 10);
   const refused = await scriptorium('bench', 'compare', before, import.meta.filename);
-  assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench\.test\.js is incomplete, or is not a report/);
+  assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench\.test\.js is not a whole report/);
   assert.equal(refused.code, 2);
 });
 
