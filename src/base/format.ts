@@ -63,3 +63,6 @@ export function formatSpeed(bytesPerSecond: number): string {
 /** An exact size in KiB or bytes, for configured values. Unlike `formatBytes`, it never rounds. */
 export const formatSize = (bytes: number): string =>
   bytes % 1024 === 0 ? `${formatCount(bytes / 1024)} KiB` : `${formatCount(bytes)} B`;
+
+/** Shortens the result of `Date.toISOString` to the minute, such as `2027-01-05 13:09 UTC`. */
+export const formatUtcMinute = (time: string): string => `${time.slice(0, 16).replace('T', ' ')} UTC`;

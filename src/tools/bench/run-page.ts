@@ -2,7 +2,7 @@
  * Puts a benchmark run into a `Page`, which the terminal and the HTML file both show: its headline results, charts and
  * tables. A *step* is the report of one measured load.
  */
-import { formatCount, formatMicros } from '../../base/format.ts';
+import { formatCount, formatMicros, formatUtcMinute } from '../../base/format.ts';
 import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/web/browser/data.ts';
 import type { Page, Table } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
@@ -219,7 +219,7 @@ export function runPage(run: BenchRun): Page {
     summary: [
       ...limitsOf(run),
       ...noticesOf(run),
-      `${[`Version ${version} on Node ${node}`, ...setupOf(run)].join('; ')}; ${time.slice(0, 16).replace('T', ' ')} UTC.`,
+      `${[`Version ${version} on Node ${node}`, ...setupOf(run)].join('; ')}; ${formatUtcMinute(time)}.`,
     ],
     // The page embeds the raw report. For a sustained load, the steps are left out: such a load can last a day, and the
     // histograms of all its steps would overwhelm a browser.

@@ -193,8 +193,9 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   try {
     return { ...run, isComplete: !signal.aborted, readBack: await subject.readBack() };
   } catch (error) {
+    if (!isScriptoriumError(error)) throw error;
     // The system may be down by now. The measurements are still worth a report.
-    options.note(`bench: the writes could not be read back: ${(error as Error).message}`);
+    options.note(`bench: the writes could not be read back: ${error.message}`);
     return run;
   }
 }

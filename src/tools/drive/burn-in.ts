@@ -287,11 +287,13 @@ class BurnIn {
     }, 1000);
     try {
       const range = { from: this.#lastIndex - pass.records + 1, to: this.#lastIndex };
-      const { problem } = await verifyJournal(this.#directory, this.#values, range, () => {
+      let read = 0;
+      const { problem } = await verifyJournal(this.#directory, this.#values, range, (isIntact) => {
         signal.throwIfAborted();
-        if (pass.verified === 0) this.#stalls.begin();
+        if (read === 0) this.#stalls.begin();
         else this.#stalls.answered();
-        pass.verified += 1;
+        read += 1;
+        if (isIntact) pass.verified += 1;
       });
       return problem;
     } finally {

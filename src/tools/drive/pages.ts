@@ -7,6 +7,7 @@ import {
   formatSize,
   formatSpan,
   formatSpeed,
+  formatUtcMinute,
 } from '../../base/format.ts';
 import { median, sum } from '../../base/statistics.ts';
 import type { Chart, ChartEvent } from '../../ops/web/browser/data.ts';
@@ -34,7 +35,7 @@ const NEAR = 0.1;
 const span = (seconds: number): string => formatSpan(1000 * seconds);
 
 const placeOf = (drive: Drive | null | undefined, time: string): string =>
-  `${drive ? `${drive.device ?? 'unknown device'}, ${drive.fileSystem}, on ${drive.host}, ` : ''}${time.slice(0, 16).replace('T', ' ')} UTC`;
+  `${drive ? `${drive.device ?? 'unknown device'}, ${drive.fileSystem}, on ${drive.host}, ` : ''}${formatUtcMinute(time)}`;
 
 const doubtsAboutDrive = (drive: Drive | null | undefined): string[] =>
   drive?.durabilityWarning ? [`Writes may not be durable: ${drive.durabilityWarning}.`] : [];

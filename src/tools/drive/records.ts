@@ -103,18 +103,22 @@ export interface Verified {
 /**
  * Compares the records `from` to `to` with what was written. It recovers the journal anew and reads with direct I/O, so
  * neither the writer's memory nor the page cache can answer for the drive. It changes no file.
- * @param onIntact Called for each good record. It may throw to end the verification.
+ * @param onRead Called for each record that was read, whether or not it is intact. It may throw to end the verification.
  */
 export async function verifyJournal(
   directory: string,
   values: Values,
   { from, to }: { readonly from: number; readonly to: number },
-  onIntact?: () => void,
+  onRead?: (isIntact: boolean) => void,
 ): Promise<Verified> {
   const opened = await DurableLog.openReadOnly({ directory }).catch(damageIn);
   if (typeof opened === 'string')
     return { intact: 0, lastIndex: null, problem: `the journal cannot be opened (${opened})` };
   await using log = opened;
-  const isAsWritten = (index: number, bytes: Buffer): boolean => values.check(index, bytes);
-  return { ...(await verifyRecords(log, { from, to, isAsWritten, onIntact })), lastIndex: log.lastIndex };
+  const isAsWritten = (index: number, bytes: Buffer): boolean => {
+    const isIntact = values.check(index, bytes);
+    onRead?.(isIntact);
+    return isIntact;
+  };
+  return { ...(await verifyRecords(log, { from, to, isAsWritten })), lastIndex: log.lastIndex };
 }

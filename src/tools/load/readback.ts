@@ -88,6 +88,7 @@ export class Acknowledgements {
       from: firstIndex,
       to: lastIndex,
       isAsWritten: (index, bytes) => {
+        signal?.throwIfAborted();
         const sequence = this.#sequenceAt(index);
         // A call that has failed may have left a record too. Nothing was promised about that record.
         if (sequence === null) return true;
@@ -95,7 +96,6 @@ export class Acknowledgements {
         if (isSame) found += 1;
         return isSame;
       },
-      onIntact: () => signal?.throwIfAborted(),
     });
     return { of: 'entries', acknowledged: this.count, found, inSnapshot, ...(problem !== null && { problem }) };
   }

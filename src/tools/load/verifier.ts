@@ -24,15 +24,14 @@ export interface Verification {
   /** The indexes of the first and the last record that the log must have. */
   readonly from: number;
   readonly to: number;
+  /** Judges each record that was read. It may throw to end the verification. */
   isAsWritten(index: number, bytes: Buffer): boolean;
-  /** Called for each intact record. It may throw to end the verification. */
-  readonly onIntact?: (() => void) | undefined;
 }
 
 /** Resolves with the number of intact records, and with the first `problem` that was found, or null if all are intact. */
 export async function verifyRecords(
   log: Pick<ReadableLog, 'read' | 'status'>,
-  { from, to, isAsWritten, onIntact }: Verification,
+  { from, to, isAsWritten }: Verification,
 ): Promise<{ intact: number; problem: string | null }> {
   const { lastIndex } = await log.status();
   let intact = 0;
@@ -40,10 +39,8 @@ export async function verifyRecords(
   const read = async (first: number, limit: number): Promise<void> => {
     try {
       for await (const { index, bytes } of log.read({ from: first, limit })) {
-        if (isAsWritten(index, bytes)) {
-          intact += 1;
-          onIntact?.();
-        } else problem ??= `record ${formatCount(index)} differs from what was written`;
+        if (isAsWritten(index, bytes)) intact += 1;
+        else problem ??= `record ${formatCount(index)} differs from what was written`;
       }
     } catch (error) {
       const damage = damageIn(error);

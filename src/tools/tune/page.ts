@@ -1,5 +1,13 @@
 /** Turns the report of `scriptorium tune` into a page, which both a terminal and a browser show. */
-import { formatCount, formatCounted, formatMicros, formatSize, formatSpan, formatSpeed } from '../../base/format.ts';
+import {
+  formatCount,
+  formatCounted,
+  formatMicros,
+  formatSize,
+  formatSpan,
+  formatSpeed,
+  formatUtcMinute,
+} from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
 import { type Page, phraseTile, type Table, type Tile } from '../../ops/web/report-page.ts';
 import { aloneTable, hostsTable, onHosts } from '../bench/host-tables.ts';
@@ -163,7 +171,7 @@ export function tunePage(report: TuneReport): Page {
   const { hardware, environment, limit } = report;
   return {
     title: `Tuning of batch size and queue depth${onHosts(hardware)}`,
-    subtitle: `${[SUBJECTS[report.workload], ...placeOf(report)].join('. ')}; ${environment.time.slice(0, 16).replace('T', ' ')} UTC.`,
+    subtitle: `${[SUBJECTS[report.workload], ...placeOf(report)].join('. ')}; ${formatUtcMinute(environment.time)}.`,
     warnings: doubtsOf(report),
     tiles: [verdictTile(report), ...resultTiles(report)],
     limit: limit === null ? undefined : limitTile(limit),

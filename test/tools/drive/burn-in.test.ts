@@ -110,7 +110,9 @@ test('the verification finds a record with a good checksum but the wrong content
   const values = new Values({ seed: 1, blockSize: 64 });
   await using log = await openLog(directory, true);
   await log.appendBatch([values.make(1), new Values({ seed: 2, blockSize: 64 }).make(2)]);
-  const { problem } = await verifyJournal(directory, values, { from: 1, to: 2 });
+  const read: boolean[] = [];
+  const { problem } = await verifyJournal(directory, values, { from: 1, to: 2 }, (isIntact) => read.push(isIntact));
+  assert.deepEqual(read.toSorted(), [false, true], 'a wrong record also counts as an answer of the drive');
   assert.equal(problem, 'record 2 differs from what was written');
 });
 
