@@ -25,9 +25,10 @@ import { TimerTable } from '../../src/apps/typed/timers/table.ts';
 import { Store } from '../../src/apps/typed/values/index.ts';
 import { Alarms } from '../../src/base/alarms/alarms.ts';
 import { type Bound, BoundAlarms } from '../../src/base/alarms/bounds.ts';
+import { systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { checkArgument } from '../../src/base/options.ts';
-import { Wakeups } from '../../src/base/periodic-task.ts';
+import { REST_MILLIS, Wakeups } from '../../src/base/periodic-task.ts';
 import { defineMachine } from '../../src/machine.ts';
 import { BOUNDS } from '../../src/net/status/service-checks.ts';
 import type { StateMachine } from '../../src/node/machine/contract.ts';
@@ -511,4 +512,27 @@ test('a producer that was silent for a week is forgotten only once all streams h
     for (const id of ['third', 'fourth']) table.produce('chat', id);
     assert.deepEqual([isKnown(table, 'second'), isKnown(table, 'first')], [true, false]);
   }
+});
+
+test('a resting watch measures the state by the time that has passed, however often reads wake it', async (context) => {
+  let nowMillis = 0;
+  context.mock.method(systemClock, 'now', () => nowMillis);
+  const measureBounds = context.mock.fn(async () => ({ ofKernel: [], ofMachine: [] }));
+  const host = { memory: null, deployMemory: null, measureBounds };
+  const options = { loggedClock: { now: () => NOW }, wakeups: new Wakeups() };
+  const driver = { applied: 0, core: {} };
+  const worker = { host, options, alarms: new Alarms(silentLogger), driver };
+  const watch = new BoundsWatch(worker as unknown as RunningWorker, () => null);
+  watch.stop();
+  const measurementsIn = async (polls: number): Promise<number> => {
+    measureBounds.mock.resetCalls();
+    for (let poll = 0; poll < polls; poll++) await watch.poll();
+    return measureBounds.mock.callCount();
+  };
+  await measurementsIn(100); // The watch rests after 60 polls without an entry.
+  assert.equal(await measurementsIn(30), 0);
+  nowMillis += REST_MILLIS;
+  assert.equal(await measurementsIn(1), 1);
+  driver.applied += 1;
+  assert.equal(await measurementsIn(1), 1, 'an applied entry ends the rest');
 });

@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { HIDDEN_PREFIX, hiddenNameOf } from '../../../src/apps/logs/format/hidden-logs.ts';
 import { SLICE_LOGS } from '../../../src/apps/logs/format/queries.ts';
+import { logsStatus } from '../../../src/apps/logs/server/status.ts';
 import { LogSummary } from '../../../src/apps/logs/server/summary.ts';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -82,4 +84,12 @@ test('the summary retries a failed refresh until it is stopped', async () => {
   await append('one', 1);
   await settle();
   assert.equal(machine.asked, 2);
+});
+
+test('a status describes a hidden log, and does not show its name', () => {
+  const logs = [{ name: hiddenNameOf(7, 1), records: 1, bytes: 100, recordsPerSecond: 1 }];
+  const { lines, tables } = logsStatus({ count: 1, bytes: 100, largest: logs, busiest: logs });
+  const shown = JSON.stringify([lines, tables]);
+  assert.match(shown, /largest a log's snapshot or import/);
+  assert.ok(!shown.includes(HIDDEN_PREFIX), shown);
 });
