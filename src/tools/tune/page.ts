@@ -15,7 +15,7 @@ import { loadCurves } from '../bench/load-curves.ts';
 import { placeOf } from '../bench/run-table.ts';
 import { limitTile } from '../bench/summary.ts';
 import { freshSegmentsOf } from '../load/hardware.ts';
-import { doubtsAbout, doubtsAboutSamples } from '../load/noise.ts';
+import { doubtsAbout, doubtsAboutSamples, isRepeatable } from '../load/noise.ts';
 import { refusalsOf } from '../machine/costs.ts';
 import { percentileName, percentileOf } from './goal.ts';
 import { isSameLoad, type Point, WORTH } from './load-choice.ts';
@@ -29,15 +29,28 @@ const SUBJECTS: Readonly<Record<TuneReport['workload'], string>> = {
   bytes: 'Your state machine',
 };
 
+/** Virtual machines that share a host slow each other's memory and caches, and no counter of the kernel shows that. */
+function doubtsAboutSpeed({ throughputRange: range }: TuneReport): string[] {
+  if (range === null || isRepeatable(range)) return [];
+  return [
+    `The throughput of the chosen load is unsteady, and may be anything from ${formatCount(range[0])} to ${formatCount(range[1])} ` +
+      'writes/s. So another run may promise another rate. Plan with the lowest of several runs.',
+  ];
+}
+
 /** Returns the reasons not to trust the answer. */
-const doubtsOf = ({ noise, isComplete, choice, goal, absences, refusedShare, failedCalls }: TuneReport): string[] => [
-  ...doubtsAbout(noise),
-  ...absences,
-  ...(failedCalls === 0 ? [] : [`${formatCounted(failedCalls, 'call')} failed during the confirmation.`]),
-  ...(isComplete ? [] : ['The measurement ended before its answer was confirmed.']),
-  ...refusalsOf({ commands: [], refusedShare }),
-  ...doubtsAboutSamples(choice.point.latencyMicros, percentileOf(goal)),
-];
+function doubtsOf(report: TuneReport): string[] {
+  const { noise, isComplete, choice, goal, absences, refusedShare, failedCalls } = report;
+  return [
+    ...doubtsAbout(noise),
+    ...doubtsAboutSpeed(report),
+    ...absences,
+    ...(failedCalls === 0 ? [] : [`${formatCounted(failedCalls, 'call')} failed during the confirmation.`]),
+    ...(isComplete ? [] : ['The measurement ended before its answer was confirmed.']),
+    ...refusalsOf({ commands: [], refusedShare }),
+    ...doubtsAboutSamples(choice.point.latencyMicros, percentileOf(goal)),
+  ];
+}
 
 function verdictTile(report: TuneReport): Tile {
   const { goal, thrown, confirmedSeconds } = report;

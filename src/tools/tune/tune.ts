@@ -6,15 +6,17 @@
  * its result. The steps are:
  *
  * 1. Measure a grid of loads (the "sweep"), measure the best of them again, and choose one (load-choice.ts).
- * 2. For a journal, compare other values of `blocksInFlight` with the default.
- * 3. Find the rate of arrivals at which that load meets the goal.
- * 4. Confirm the answer at that rate, in fresh rounds that take over a third of the time.
+ * 2. Run the chosen load alone, for its throughput and its bottleneck.
+ * 3. For a journal, compare other values of `blocksInFlight` with the default.
+ * 4. Find the share of that throughput at which steady arrivals meet the goal.
+ * 5. Confirm the answer at that rate, in fresh rounds that take over a third of the time.
  *
  * rounds.ts collects the measurements, and page.ts presents the report.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { formatCount } from '../../base/format.ts';
 import { mean } from '../../base/statistics.ts';
+import { type Answer, answerOf } from '../bench/answer.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import type { Limit } from '../bench/limit.ts';
 import { measureTarget } from '../bench/report.ts';
@@ -37,7 +39,7 @@ import {
   WORTH,
   withMargin,
 } from './load-choice.ts';
-import { type Candidate, pointsOf, Trial } from './rounds.ts';
+import { type Candidate, pointsOf, Trial, type Window } from './rounds.ts';
 
 const TUNE_SCHEMA = 6;
 
@@ -104,6 +106,8 @@ export interface TuneReport extends Pick<Tunable, 'workload'> {
   readonly settings: readonly { readonly blocksInFlight: number; readonly ratio: Range }[];
   /** The bottleneck of the chosen load. Null if the tuning ended before it was looked for. */
   readonly limit: Limit | null;
+  /** The 95 % confidence interval of the chosen load's highest throughput. Null if that run was too short, or did not end. */
+  readonly throughputRange: Answer['range'];
   readonly hardware: Hardware;
   /** Describes the errors that the user's state machine threw. Null if it threw none. */
   readonly thrown: string | null;
@@ -133,8 +137,8 @@ const SHARES = {
   warmup: 0.05,
   sweep: 0.22,
   contenders: 0.12,
-  limit: 0.01,
-  settings: 0.08,
+  throughput: 0.05,
+  settings: 0.06,
   rates: 0.12,
   confirmation: 0.38,
 };
@@ -157,7 +161,7 @@ const RATES = [0.8, 0.7, 0.6, 0.5, 0.4, 0.3, 0.2];
 /** A load has kept up if it has answered this share of the arrivals. */
 const KEPT_UP = 0.97;
 const CONFIRMATION = { rounds: 4, attempts: 3 };
-/** After a confirmation has failed, the rate is multiplied by a factor within these bounds. A wider miss gives a lower factor. */
+/** After a confirmation has missed the goal, the rate is multiplied by a factor within these bounds. A wider miss gives a lower factor. */
 const RETREAT = { min: 0.4, max: 0.8 };
 
 const BATCHES = [1, 8, 64, 512];
@@ -181,9 +185,20 @@ export function loadsFor(blockSize: number, batches: readonly number[] = BATCHES
   return loads;
 }
 
-/** Whether a measurement at a fixed `rate` has kept up, and has met the goal. */
-const holds = (goal: Goal, rate: number, { throughput, latencyMicros }: Trial['windows'][number]): boolean =>
-  throughput >= KEPT_UP * rate && keeps(goal, latencyMicros);
+/**
+ * Whether a short window at a fixed rate has kept up with its arrivals. The calls that the load may have in flight at the
+ * window's end are not late. With a deep queue, they are a large share of all calls of the window.
+ */
+export const hasKeptUp = ({ batch, queueDepth }: Load, rate: number, { throughput, seconds }: Window): boolean =>
+  throughput > 0 && throughput + (batch * queueDepth) / seconds >= KEPT_UP * rate;
+
+/** Returns the rate to try after a confirmation at `rate` has failed. */
+export function lowerRate(rate: number, goal: Goal, { throughput, latencyMicros }: Point): number {
+  // A load that falls behind has any latency, if only it runs long enough. So its throughput is the better guide.
+  if (goal === null || throughput < KEPT_UP * rate) return rounded(RETREAT.max * throughput);
+  const factor = goal.belowMicros / latencyMicros[goal.percentile];
+  return rounded(rate * Math.max(RETREAT.min, Math.min(RETREAT.max, factor)));
+}
 
 /** One execution of `scriptorium tune`. Call `run` once. */
 export class Tuning {
@@ -240,14 +255,15 @@ export class Tuning {
     await this.#measure(new Trial({ queueDepth: 64, batch: 1 }), seconds * SHARES.warmup, SHORTEST_WINDOW_SECONDS);
     const { points, chosen } = await this.#chooseLoad();
     this.#fitWindowTo(chosen.latencyMicros.p50);
-    const limit = await this.#limitOf(chosen, hardware);
+    const alone = await this.#runAlone(chosen, hardware);
     const settings = await this.#compareSettings(chosen);
     const [better] = settings
       .filter(({ ratio }) => ratio.min > 1 + WORTH)
       .sort((left, right) => right.ratio.median - left.ratio.median);
     const load = { ...chosen, blocksInFlight: better?.blocksInFlight ?? null };
-    const rate = await this.#findRate(load, chosen.throughput * (better?.ratio.median ?? 1));
-    return { points, settings, limit, ...(await this.#confirm(load, rate)) };
+    const rate = await this.#findRate(load, (alone?.value || chosen.throughput) * (better?.ratio.median ?? 1));
+    const found = { points, settings, limit: alone?.limit ?? null, throughputRange: alone?.range ?? null };
+    return { ...found, ...(await this.#confirm(load, rate)) };
   }
 
   async #chooseLoad(): Promise<{ readonly points: readonly Point[]; readonly chosen: Point }> {
@@ -266,6 +282,7 @@ export class Tuning {
     const isContender = ({ candidate }: Trial): boolean =>
       contendersOf(latest(), goal).some((point) => isSameLoad(point, candidate));
     this.#step = () => 'measuring the best loads again';
+    this.#fitWindowTo(Math.max(0, ...contendersOf(latest(), goal).map(({ latencyMicros }) => latencyMicros.p50)));
     await this.#takeTurns(again, SHARES.contenders, isContender);
     const chosen = chooseLoad(pointsOf(again), goal) ?? chooseLoad(pointsOf(sweep), goal);
     if (chosen !== undefined) return { points: latest(), chosen };
@@ -276,16 +293,27 @@ export class Tuning {
     );
   }
 
-  /** Runs the load once more to find its bottleneck. Resolves to null if the tuning has ended. */
-  #limitOf(load: Load, hardware: Hardware): Promise<Limit | null> {
-    const { subject, seconds, blockSize } = this.#options;
+  /**
+   * Runs the chosen load once more, for longer. The rates of arrivals follow from this throughput, because luck has
+   * flattered the throughput for which the load was chosen. Resolves to null if the tuning has ended.
+   */
+  async #runAlone(load: Load, hardware: Hardware): Promise<Answer | null> {
+    const { subject, blockSize } = this.#options;
     const workload = isMachine(subject) ? 'machine' : 'append';
-    const window = { rate: null, warmupSeconds: 0, seconds: Math.max(this.#shortestWindow, 1, seconds * SHARES.limit) };
-    const options = { ...load, ...window, mode: subject.mode, blockSize, hardware, signal: this.#signal };
-    return this.#attempt(async () => {
-      const { limit } = await measureTarget(subject.system, this.#targetOf(load), { ...options, workload });
-      return limit;
-    });
+    const seconds = Math.max(this.#shortestWindow, 1, this.#options.seconds * SHARES.throughput);
+    const window = { rate: null, warmupSeconds: this.#shortestWindow, seconds };
+    const options = {
+      ...load,
+      ...window,
+      workload,
+      mode: subject.mode,
+      blockSize,
+      hardware,
+      signal: this.#signal,
+    } as const;
+    this.#step = () => 'measuring the chosen load';
+    const report = await this.#attempt(() => measureTarget(subject.system, this.#targetOf(load), options));
+    return report && answerOf('Throughput', 'writes/s', report);
   }
 
   async #compareSettings(load: Load): Promise<TuneReport['settings']> {
@@ -310,8 +338,10 @@ export class Tuning {
     this.#step = () => 'trying rates of arrivals';
     await this.#takeTurns(all, SHARES.rates, () => true);
     const goal = withMargin(this.#options.goal);
-    const mostlyHolds = ({ candidate, windows }: Trial): boolean =>
-      2 * windows.filter((window) => holds(goal, candidate.rate!, window)).length > windows.length;
+    const mostlyHolds = ({ candidate: { rate }, windows }: Trial): boolean => {
+      const good = windows.filter((window) => hasKeptUp(load, rate!, window) && keeps(goal, window.latencyMicros));
+      return 2 * good.length > windows.length;
+    };
     return (all.find(mostlyHolds) ?? all.at(-1)!).candidate.rate!;
   }
 
@@ -334,10 +364,10 @@ export class Tuning {
       if (trial.point === null) break;
       const rounds = trial.throughputs;
       const confirmed = { ...trial.point, throughput: mean(rounds) };
-      const isKept = rounds.length === CONFIRMATION.rounds && holds(goal, rate, confirmed);
+      const holds = confirmed.throughput >= KEPT_UP * rate && keeps(goal, confirmed.latencyMicros);
+      const isKept = rounds.length === CONFIRMATION.rounds && holds;
       found = { choice: { point: confirmed, rate, blocksInFlight, isKept }, rounds };
-      const factor = goal === null ? 1 : goal.belowMicros / confirmed.latencyMicros[goal.percentile];
-      rate = rounded(rate * Math.max(RETREAT.min, Math.min(RETREAT.max, factor)));
+      rate = lowerRate(rate, goal, confirmed);
     }
     return { ...found, failedCalls, confirmedSeconds: each * found.rounds.length };
   }

@@ -15,7 +15,9 @@ import { type Goal, parseGoal } from '../../../src/tools/tune/goal.ts';
 import { chooseLoad, contendersOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
 import { tunePage } from '../../../src/tools/tune/page.ts';
 import {
+  hasKeptUp,
   loadsFor,
+  lowerRate,
   type Tunable,
   type TuneOptions,
   type TuneReport,
@@ -86,6 +88,21 @@ describe('tune', () => {
       [false, false, true],
     );
     assert.equal(isFarBeyond({ queueDepth: 4096, batch: 8 }, all), false);
+  });
+
+  test('does not count the calls in flight at the end of a short window as a backlog', () => {
+    const window = { ...BATCHED[0]!, throughput: 240_000, seconds: 0.25 };
+    assert.equal(hasKeptUp({ batch: 64, queueDepth: 512 }, 300_000, window), true);
+    assert.equal(hasKeptUp({ batch: 64, queueDepth: 8 }, 300_000, window), false);
+    assert.equal(hasKeptUp({ batch: 64, queueDepth: 512 }, 300_000, { ...window, seconds: 10 }), false);
+    assert.equal(hasKeptUp({ batch: 64, queueDepth: 512 }, 1000, { ...window, throughput: 0 }), false);
+  });
+
+  test('lowers a rate by its throughput if the load fell behind, and otherwise by its latency', () => {
+    const next = (throughput: number, millis: number): number =>
+      lowerRate(100_000, parseGoal('p99<10ms') as Goal, point(8, 64, throughput, millis));
+    assert.equal(next(90_000, 2000), 72_000);
+    assert.deepEqual([next(100_000, 11), next(100_000, 20), next(100_000, 2000)], [80_000, 50_000, 40_000]);
   });
 
   test('tries only loads that fit into the memory of a worker', () => {
@@ -211,6 +228,7 @@ const textsOf = (report: TuneReport): string[] =>
 for (const [name, change, expected] of [
   ['a quiet run', {}, /✓ Confirmed.*batch 64, queue depth 8.*100,000 writes\/s.*new CallWindow\(8\).*appendBatch/],
   ['a busy host', { noise: [{ host: 'vm1', seconds: 9, others: 0.5, stolen: 0 }] }, /Other programs.*\? Cannot tell/],
+  ['an unsteady speed', { throughputRange: [90_000, 150_000] }, /from 90,000 to 150,000 writes\/s.*✓ Confirmed/],
   ['a missed target', { choice: { ...QUIET.choice, isKept: false } }, /✗ Target missed.*Nearest load/],
   ['a command that threw', { thrown: 'sell: TypeError' }, /✗ Machine errors.*TypeError/],
   ['refused calls', { refusedShare: 0.9 }, /Most calls were refused.*--calls/],
