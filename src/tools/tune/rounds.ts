@@ -16,13 +16,10 @@ export interface Candidate extends Load {
   readonly blocksInFlight: number | null;
 }
 
-/** The result of one window. Its throughput is 0 if a call has failed. */
-export type Window = Pick<Recorded, 'seconds' | 'throughput' | 'latencyMicros'>;
-
 /** The trial of one candidate, which collects its windows. */
 export class Trial {
   readonly candidate: Candidate;
-  readonly windows: Window[] = [];
+  readonly windows: Pick<Point, 'throughput' | 'latencyMicros'>[] = [];
   /** The result so far. Null until a window has had answers and no failure. */
   point: Point | null = null;
   failedCalls = 0;
@@ -40,10 +37,10 @@ export class Trial {
   }
 
   add(recorded: Recorded): void {
-    const { seconds, latencyMicros, histogram } = recorded;
+    const { latencyMicros, histogram } = recorded;
     const isGood = failedCalls(recorded) === 0 && recorded.throughput > 0;
     this.failedCalls += failedCalls(recorded);
-    this.windows.push({ seconds, throughput: isGood ? recorded.throughput : 0, latencyMicros });
+    this.windows.push({ throughput: isGood ? recorded.throughput : 0, latencyMicros });
     for (const { micros, count } of countsOf(histogram)) this.#latencies.record(micros / 1000, count);
     const throughput = median(this.throughputs.filter((it) => it > 0));
     if (throughput === null) return;

@@ -39,7 +39,7 @@ import {
   WORTH,
   withMargin,
 } from './load-choice.ts';
-import { type Candidate, pointsOf, Trial, type Window } from './rounds.ts';
+import { type Candidate, pointsOf, Trial } from './rounds.ts';
 
 const TUNE_SCHEMA = 6;
 
@@ -160,9 +160,10 @@ const OTHER_BLOCKS_IN_FLIGHT = [1, 16];
 const RATES = [0.8, 0.7, 0.6, 0.5, 0.4, 0.3, 0.2];
 /** A load has kept up if it has answered this share of the arrivals. */
 const KEPT_UP = 0.97;
-const CONFIRMATION = { rounds: 4, attempts: 3 };
-/** After a confirmation has missed the goal, the rate is multiplied by a factor within these bounds. A wider miss gives a lower factor. */
-const RETREAT = { min: 0.4, max: 0.8 };
+/** A confirmation has this many rounds. All attempts together have at most `maxRounds`. */
+const CONFIRMATION = { rounds: 4, maxRounds: 12 };
+/** After a confirmation has failed, the next rate is this share of the throughput that the confirmation reached. */
+const RETREAT = 0.75;
 
 const BATCHES = [1, 8, 64, 512];
 const MAX_QUEUE_DEPTH = 4096;
@@ -185,20 +186,9 @@ export function loadsFor(blockSize: number, batches: readonly number[] = BATCHES
   return loads;
 }
 
-/**
- * Whether a short window at a fixed rate has kept up with its arrivals. The calls that the load may have in flight at the
- * window's end are not late. With a deep queue, they are a large share of all calls of the window.
- */
-export const hasKeptUp = ({ batch, queueDepth }: Load, rate: number, { throughput, seconds }: Window): boolean =>
-  throughput > 0 && throughput + (batch * queueDepth) / seconds >= KEPT_UP * rate;
-
-/** Returns the rate to try after a confirmation at `rate` has failed. */
-export function lowerRate(rate: number, goal: Goal, { throughput, latencyMicros }: Point): number {
-  // A load that falls behind has any latency, if only it runs long enough. So its throughput is the better guide.
-  if (goal === null || throughput < KEPT_UP * rate) return rounded(RETREAT.max * throughput);
-  const factor = goal.belowMicros / latencyMicros[goal.percentile];
-  return rounded(rate * Math.max(RETREAT.min, Math.min(RETREAT.max, factor)));
-}
+/** Whether a measurement at a fixed `rate` has kept up, and has met the goal. */
+const holds = (goal: Goal, rate: number, { throughput, latencyMicros }: Point): boolean =>
+  throughput >= KEPT_UP * rate && keeps(goal, latencyMicros);
 
 /** One execution of `scriptorium tune`. Call `run` once. */
 export class Tuning {
@@ -331,45 +321,47 @@ export class Tuning {
 
   /**
    * Returns the highest rate at which most windows have met the goal with a margin. A stall can spoil a window at any rate,
-   * so only the confirmation judges all calls together.
+   * so only the confirmation judges all calls together. These windows are also too short to show whether a load keeps up.
    */
   async #findRate(load: Omit<Candidate, 'rate'>, throughput: number): Promise<number> {
     const all = RATES.map((share) => new Trial({ ...load, rate: rounded(share * throughput) }));
     this.#step = () => 'trying rates of arrivals';
     await this.#takeTurns(all, SHARES.rates, () => true);
     const goal = withMargin(this.#options.goal);
-    const mostlyHolds = ({ candidate: { rate }, windows }: Trial): boolean => {
-      const good = windows.filter((window) => hasKeptUp(load, rate!, window) && keeps(goal, window.latencyMicros));
-      return 2 * good.length > windows.length;
-    };
+    const mostlyHolds = ({ windows }: Trial): boolean =>
+      2 * windows.filter((it) => it.throughput > 0 && keeps(goal, it.latencyMicros)).length > windows.length;
     return (all.find(mostlyHolds) ?? all.at(-1)!).candidate.rate!;
   }
 
+  /**
+   * Runs the load at `firstRate`, and then at lower rates until one holds. An attempt ends at the first round after which it
+   * does not hold. So a rate that is far too high costs only one round, and the steps between the rates can be small.
+   */
   async #confirm(load: Point & Omit<Candidate, 'rate'>, firstRate: number) {
     const { goal, seconds } = this.#options;
     const each = Math.max(this.#shortestWindow, (SHARES.confirmation * seconds) / CONFIRMATION.rounds);
-    const { blocksInFlight, ...point } = load;
-    let found = { choice: { point, rate: null, blocksInFlight, isKept: false } as Choice, rounds: [] as number[] };
+    const { blocksInFlight, ...chosen } = load;
+    let choice: Choice = { point: chosen, rate: null, blocksInFlight, isKept: false };
+    let rounds: number[] = [];
     let failedCalls = 0;
     let rate = firstRate;
-    for (let attempt = 0; attempt < CONFIRMATION.attempts && !found.choice.isKept; attempt += 1) {
-      const trial = new Trial({ ...load, rate });
-      this.#step = () =>
-        `confirming ${formatCount(rate)}/s with batch ${load.batch} and queue depth ${load.queueDepth}`;
-      for (let round = 0; round < CONFIRMATION.rounds && !this.#signal.aborted; round += 1) {
-        this.#readings.push(await this.#noise.sample());
-        await this.#measure(trial, Math.min(each, LONGEST_WINDOW_SECONDS) * SETTLING_PART, each);
-      }
+    let trial = new Trial({ ...load, rate });
+    this.#step = () => `confirming ${formatCount(rate)}/s with batch ${load.batch} and queue depth ${load.queueDepth}`;
+    for (let done = 1; !choice.isKept; done += 1) {
+      this.#readings.push(await this.#noise.sample());
+      await this.#measure(trial, Math.min(each, LONGEST_WINDOW_SECONDS) * SETTLING_PART, each);
+      if (this.#signal.aborted || trial.point === null) break;
+      rounds = trial.throughputs;
+      const point = { ...trial.point, throughput: mean(rounds) };
+      const holdsSoFar = holds(goal, rate, point);
+      choice = { point, rate, blocksInFlight, isKept: holdsSoFar && rounds.length === CONFIRMATION.rounds };
+      if (holdsSoFar) continue;
+      if (done + CONFIRMATION.rounds > CONFIRMATION.maxRounds) break;
       failedCalls += trial.failedCalls;
-      if (trial.point === null) break;
-      const rounds = trial.throughputs;
-      const confirmed = { ...trial.point, throughput: mean(rounds) };
-      const holds = confirmed.throughput >= KEPT_UP * rate && keeps(goal, confirmed.latencyMicros);
-      const isKept = rounds.length === CONFIRMATION.rounds && holds;
-      found = { choice: { point: confirmed, rate, blocksInFlight, isKept }, rounds };
-      rate = lowerRate(rate, goal, confirmed);
+      rate = rounded(RETREAT * point.throughput);
+      trial = new Trial({ ...load, rate });
     }
-    return { ...found, failedCalls, confirmedSeconds: each * found.rounds.length };
+    return { choice, rounds, failedCalls: failedCalls + trial.failedCalls, confirmedSeconds: each * rounds.length };
   }
 
   /** Sets the minimum length of a window to CALLS_IN_WINDOW times `callMicros`, the latency of a call. */

@@ -15,9 +15,7 @@ import { type Goal, parseGoal } from '../../../src/tools/tune/goal.ts';
 import { chooseLoad, contendersOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
 import { tunePage } from '../../../src/tools/tune/page.ts';
 import {
-  hasKeptUp,
   loadsFor,
-  lowerRate,
   type Tunable,
   type TuneOptions,
   type TuneReport,
@@ -90,21 +88,6 @@ describe('tune', () => {
     assert.equal(isFarBeyond({ queueDepth: 4096, batch: 8 }, all), false);
   });
 
-  test('does not count the calls in flight at the end of a short window as a backlog', () => {
-    const window = { ...BATCHED[0]!, throughput: 240_000, seconds: 0.25 };
-    assert.equal(hasKeptUp({ batch: 64, queueDepth: 512 }, 300_000, window), true);
-    assert.equal(hasKeptUp({ batch: 64, queueDepth: 8 }, 300_000, window), false);
-    assert.equal(hasKeptUp({ batch: 64, queueDepth: 512 }, 300_000, { ...window, seconds: 10 }), false);
-    assert.equal(hasKeptUp({ batch: 64, queueDepth: 512 }, 1000, { ...window, throughput: 0 }), false);
-  });
-
-  test('lowers a rate by its throughput if the load fell behind, and otherwise by its latency', () => {
-    const next = (throughput: number, millis: number): number =>
-      lowerRate(100_000, parseGoal('p99<10ms') as Goal, point(8, 64, throughput, millis));
-    assert.equal(next(90_000, 2000), 72_000);
-    assert.deepEqual([next(100_000, 11), next(100_000, 20), next(100_000, 2000)], [80_000, 50_000, 40_000]);
-  });
-
   test('tries only loads that fit into the memory of a worker', () => {
     const small = loadsFor(256);
     for (const queueDepth of [1, 2, 4096]) assert.ok(small.some((load) => load.queueDepth === queueDepth));
@@ -174,6 +157,7 @@ test('a load that was fast only while it was being chosen is not confirmed', asy
   });
   const report = await tuneMadeUp({ target, reopen }, { goal: parseGoal('p50<50ms') as Goal });
   assert.equal(verdictOf({ ...report, noise: [] }), 'missed');
+  assert.equal(report.rounds.length, 1, 'a rate that does not hold is given up after its first round');
 });
 
 test('a failure ends tuning with a report of the loads that were measured', async () => {
