@@ -186,9 +186,12 @@ export function loadsFor(blockSize: number, batches: readonly number[] = BATCHES
   return loads;
 }
 
-/** Whether a measurement at a fixed `rate` has kept up, and has met the goal. */
-const holds = (goal: Goal, rate: number, { throughput, latencyMicros }: Point): boolean =>
-  throughput >= KEPT_UP * rate && keeps(goal, latencyMicros);
+/**
+ * Whether rounds of `seconds` each have kept up with a fixed `rate`, and have met the goal. One call may be missing from a
+ * round because of where the round ends. That matters at a low rate.
+ */
+const holds = (goal: Goal, rate: number, seconds: number, { batch, throughput, latencyMicros }: Point): boolean =>
+  throughput + batch / seconds >= KEPT_UP * rate && keeps(goal, latencyMicros);
 
 /** One execution of `scriptorium tune`. Call `run` once. */
 export class Tuning {
@@ -353,7 +356,7 @@ export class Tuning {
       if (this.#signal.aborted || trial.point === null) break;
       rounds = trial.throughputs;
       const point = { ...trial.point, throughput: mean(rounds) };
-      const holdsSoFar = holds(goal, rate, point);
+      const holdsSoFar = holds(goal, rate, each, point);
       choice = { point, rate, blocksInFlight, isKept: holdsSoFar && rounds.length === CONFIRMATION.rounds };
       if (holdsSoFar) continue;
       if (done + CONFIRMATION.rounds > CONFIRMATION.maxRounds) break;
