@@ -38,7 +38,8 @@ test('tune reports its answer for a replicated log, and removes its cluster', as
 
 test('tune reports the best load so far when it receives SIGINT', async () => {
   const args = ['--seconds', '30', '--journal', '--out', join(folder, 'tune.json')];
-  const { code, stdout } = await interrupted(/best loads|other settings/, ...common, ...args);
+  // Without a terminal, lines of progress are rare and may skip any step. So take the first line from the tenth second on.
+  const { code, stdout } = await interrupted(/^\d{2,}\/\d+ s /, ...common, ...args);
   assert.equal(code, 1);
   assert.match(stdout, /ended before its answer was confirmed.*Cannot tell.*Nearest load/s);
   assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
