@@ -119,12 +119,12 @@ export class ElectionChecks {
   /** The worker has become a candidate. Answers to the probe of an earlier attempt no longer count. */
   stood(now: number): void {
     this.#replies = [];
-    // Reports of one election timeout belong together. If the first is older than a heartbeat, a candidate drops them
-    // all: the leader may have come back since (R7).
+    // Reports of one election timeout belong together, and replace all earlier reports. If the first is older than a
+    // heartbeat, a candidate drops them too: the leader may have come back since (R7).
     const { electionTimeoutMinMillis, heartbeatMillis } = this.#world.plan.worker;
     let first = Number.NEGATIVE_INFINITY;
     for (const { at } of this.#unasked) if (at - first >= electionTimeoutMinMillis) first = at;
-    this.#dropped = new Set(now - first > heartbeatMillis ? this.#unasked : []);
+    this.#dropped = new Set(this.#unasked.filter(({ at }) => at < first || now - first > heartbeatMillis));
   }
 
   elected(now: number): void {
