@@ -1,9 +1,13 @@
 /** Lists what a command could leave behind on the hosts, as lines that a test compares before and after. */
 import type { Hosts } from './hosts.ts';
 
-/** Rules, queueing disciplines, links, routes, mounts, and all processes but those of sshd and this script. */
+/**
+ * Rules, queueing disciplines, links, routes, mounts, and all processes but those of sshd and this script. A server's
+ * memory holder is left out too. It ends after its server by design, and on a busy host its low priority delays that.
+ */
 const ACTIVITY = `nft list ruleset; tc qdisc show | sed 's/ refcnt.*//'; ip -br link | sed 's|[@ ].*||'; ip route; ip rule
-  findmnt -rno TARGET; ps -eo pid=,ppid=,args= | awk -v own=$$ '$1 != own && $2 != own && $3 != "sshd:"'`;
+  findmnt -rno TARGET
+  ps --deselect -C memory-holder -o pid=,ppid=,args= | awk -v own=$$ '$1 != own && $2 != own && $3 != "sshd:"'`;
 
 const FILES = 'find /mnt/nvme /tmp /var/tmp /run /dev/shm | sort';
 
