@@ -166,6 +166,7 @@ export class Load {
 
   #choose(name: string, random: Random): { readonly key: string; readonly action: Action } {
     this.#serial += 1;
+    // The checker is fast on lost appends because no number is appended twice (linearizability/unknown-appends.ts).
     const value = `${this.#serial}`;
     const place = this.#place(random);
     const get: Action = { kind: 'get' };

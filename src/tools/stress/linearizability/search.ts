@@ -15,10 +15,13 @@
  *   - An unknown operation is not used if it changes nothing, or if the next operation overwrites the value without
  *     reading it.
  *
+ * Unknown appends all differ, so these shortcuts miss them. unknown-appends.ts replaces them with narrower actions.
+ *
  * The verdicts `valid` and `invalid` are certain. A search that exhausts its budget returns `undecided`.
  */
-import type { Operation, Result } from './history.ts';
+import type { Action, Operation, Result } from './history.ts';
 import { perform, type Value } from './model.ts';
+import { narrowUnknownAppends } from './unknown-appends.ts';
 
 /** An operation that was answered. It must have taken effect between its start and its end. */
 interface Answered {
@@ -26,6 +29,12 @@ interface Answered {
   readonly startedAt: number;
   readonly endedAt: number;
   readonly result: Result;
+}
+
+/** An operation whose answer was lost, and the action that the search tries for it. */
+interface Unknown {
+  readonly operation: Operation;
+  readonly action: Action;
 }
 
 export interface SearchResult {
@@ -40,6 +49,7 @@ export interface SearchResult {
 /** An operation that may be placed next. */
 interface Choice {
   readonly operation: Operation;
+  readonly action: Action;
   /** Position in `answered`, or in `unknown` when `isUnknown`. */
   readonly position: number;
   readonly isUnknown: boolean;
@@ -59,7 +69,7 @@ interface Frame {
 /** The mutable state of one search. */
 class Search {
   readonly answered: readonly Answered[];
-  readonly unknown: readonly Operation[];
+  readonly unknown: readonly Unknown[];
   readonly placed: Uint8Array;
   /** Every answered operation before this position is placed. */
   lowest = 0;
@@ -76,11 +86,13 @@ class Search {
       return ending.kind === 'answered' ? [{ operation, startedAt, endedAt: ending.at, result: ending.result }] : [];
     });
     this.answered = this.answered.toSorted((left, right) => left.startedAt - right.startedAt);
+    const narrow = narrowUnknownAppends(operations);
     // An unknown `get` has neither an answer nor an effect, so it is dropped. A `not-executed` operation certainly had
     // no effect, so it is in neither list.
     this.unknown = operations
       .filter((operation) => operation.ending.kind === 'unknown' && operation.action.kind !== 'get')
-      .toSorted((left, right) => left.startedAt - right.startedAt);
+      .toSorted((left, right) => left.startedAt - right.startedAt)
+      .map((operation) => ({ operation, action: narrow(operation.action) }));
     this.placed = new Uint8Array(this.answered.length);
   }
 
@@ -96,7 +108,7 @@ class Search {
       const candidate = this.answered[position]!;
       if (candidate.startedAt > firstEnd) break;
       firstEnd = Math.min(firstEnd, candidate.endedAt);
-      choices.push({ operation: candidate.operation, position, isUnknown: false });
+      choices.push({ operation: candidate.operation, action: candidate.operation.action, position, isUnknown: false });
     }
     return choices.concat(this.unknownChoices(usedUnknown, firstEnd));
   }
@@ -107,11 +119,11 @@ class Search {
    */
   unknownChoices(usedUnknown: bigint, firstEnd: number): Choice[] {
     const choices = new Map<string, Choice>();
-    for (const [position, operation] of this.unknown.entries()) {
+    for (const [position, { operation, action }] of this.unknown.entries()) {
       if (operation.startedAt > firstEnd) break;
       if ((usedUnknown & (1n << BigInt(position))) !== 0n) continue;
-      const what = JSON.stringify(operation.action);
-      if (!choices.has(what)) choices.set(what, { operation, position, isUnknown: true });
+      const what = JSON.stringify(action);
+      if (!choices.has(what)) choices.set(what, { operation, action, position, isUnknown: true });
     }
     return [...choices.values()];
   }
@@ -146,8 +158,7 @@ class Search {
 }
 
 /** Returns whether a choice overwrites the value, and has no answer that depends on the old value. */
-function overwritesBlindly({ operation, isUnknown }: Choice): boolean {
-  const { kind } = operation.action;
+function overwritesBlindly({ action: { kind }, isUnknown }: Choice): boolean {
   return kind === 'set' || (isUnknown && (kind === 'delete' || kind === 'take'));
 }
 
@@ -185,7 +196,7 @@ export function searchOrder(operations: readonly Operation[], budget: number): S
       continue;
     }
     if (frame.made?.isUnknown === true && overwritesBlindly(choice)) continue;
-    const { value, result } = perform(frame.value, choice.operation.action);
+    const { value, result } = perform(frame.value, choice.action);
     const fits = choice.isUnknown ? value !== frame.value : result === search.answered[choice.position]!.result;
     if (!fits) continue;
     if (search.configurations >= budget) return finish('undecided');

@@ -19,6 +19,7 @@ import { isLinearizable } from './naive.ts';
 type Row = readonly [string, Action, number, number | 'unknown' | 'not-executed', Result?];
 
 const get: Action = { kind: 'get' };
+const take: Action = { kind: 'take' };
 const remove: Action = { kind: 'delete' };
 const set = (value: string): Action => ({ kind: 'set', value });
 const increment = (by = 1): Action => ({ kind: 'increment', by });
@@ -249,6 +250,32 @@ describe('the linearizability checker', () => {
       assert.equal(verdict.verdict, 'invalid');
     });
 
+  for (const [name, read] of [
+    ['a text', get],
+    ['a queue', take],
+  ] as const)
+    test(`decides the history of ${name} after an outage in which sixty appends have lost their answers`, () => {
+      const items = Array.from({ length: 60 }, (_, position) => `${70 + position},`);
+      const lost = items.map((item, position): Row => ['b', append(item), position, 'unknown']);
+      const lostReads = Array.from({ length: 20 }, (_, position): Row => ['c', read, position, 'unknown']);
+      // Every third append has taken effect, in reverse order.
+      const value = `${items
+        .filter((_, position) => position % 3 === 0)
+        .reverse()
+        .join('')}1,`;
+      const verdictAfter = (valueRead: string): string =>
+        checkHistory(
+          operationsOf([
+            ...lost,
+            ...lostReads,
+            ['a', append('1,'), 100, 101, value.length],
+            ['a', read, 102, 103, valueRead],
+          ]),
+        ).verdict;
+      assert.equal(verdictAfter(value), 'valid');
+      assert.equal(verdictAfter(value.replace('73,', '76,')), 'invalid');
+    });
+
   test('decides a long history of eight concurrent clients', () => {
     // Rounds of eight overlapping increments: any order fits until the answers are compared.
     const rows = Array.from({ length: 400 }, (_, round) =>
@@ -367,6 +394,32 @@ const anyOperation: fc.Arbitrary<Operation> = fc
     anyEnding(startedAt).map((ending) => ({ client: 'c', key: 'k', action, startedAt, ending })),
   );
 
+/** Calls on a list, as the load makes them: no item is appended twice. The items have two lengths. */
+const callsOnList = (maxLength: number): fc.Arbitrary<Call[]> =>
+  fc
+    .array(fc.tuple(call, fc.constantFrom('append', 'append', 'append', 'get', 'take')), { minLength: 1, maxLength })
+    .map((pairs) =>
+      pairs.map(([call, kind], position) => ({
+        ...call,
+        action: kind === 'append' ? append(`${7 + position},`) : { kind },
+      })),
+    );
+const anyListResult = fc.oneof(
+  fc.constant(null),
+  fc.integer({ min: 2, max: 10 }),
+  fc
+    .array(fc.constantFrom('7,', '8,', '9,', '10,', '??'), { minLength: 1, maxLength: 3 })
+    .map((items) => items.join('')),
+);
+
+function withResult(history: readonly Operation[], changed: number, result: Result): Operation[] {
+  return history.map((operation, position) =>
+    position === changed % history.length && operation.ending.kind === 'answered'
+      ? { ...operation, ending: { ...operation.ending, result } }
+      : operation,
+  );
+}
+
 function checkAgainstNaive(history: readonly Operation[]): void {
   const { verdict, report } = checkHistory(history);
   assert.equal(verdict, isLinearizable(history) ? 'valid' : 'invalid', report);
@@ -385,15 +438,28 @@ describe('the linearizability checker, on generated histories', () => {
 
   test('classifies an execution with one answer changed as the naive checker does', () => {
     fc.assert(
-      fc.property(fc.array(call, { minLength: 1, maxLength: 6 }), fc.nat(5), anyResult, (calls, changed, result) => {
-        const history = execute(calls).map(
-          (operation, position): Operation =>
-            position === changed % calls.length && operation.ending.kind === 'answered'
-              ? { ...operation, ending: { ...operation.ending, result } }
-              : operation,
-        );
-        checkAgainstNaive(history);
+      fc.property(fc.array(call, { minLength: 1, maxLength: 6 }), fc.nat(5), anyResult, (calls, changed, result) =>
+        checkAgainstNaive(withResult(execute(calls), changed, result)),
+      ),
+      { numRuns: 10_000 },
+    );
+  });
+
+  test('accepts every history of a list', () => {
+    fc.assert(
+      fc.property(callsOnList(60), (calls) => {
+        const { verdict, report } = checkHistory(execute(calls));
+        assert.equal(verdict, 'valid', report);
       }),
+      { numRuns: 3_000 },
+    );
+  });
+
+  test('classifies the history of a list with one answer changed as the naive checker does', () => {
+    fc.assert(
+      fc.property(callsOnList(6), fc.nat(5), anyListResult, (calls, changed, result) =>
+        checkAgainstNaive(withResult(execute(calls), changed, result)),
+      ),
       { numRuns: 10_000 },
     );
   });
