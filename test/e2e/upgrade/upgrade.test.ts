@@ -39,6 +39,8 @@ interface Stage {
 
 class Rolling {
   readonly #stage: Stage;
+  /** The version of each server that was restarted. The others still have the previous version. */
+  readonly #versions = new Map<string, Version>();
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -60,16 +62,18 @@ class Rolling {
     );
   }
 
-  async start(id: string, { program }: Version): Promise<void> {
+  async start(id: string, version: Version): Promise<void> {
     const { cluster } = this.#stage;
-    cluster.program = program;
+    this.#versions.set(id, version);
+    cluster.program = version.program;
     await (cluster.scribes.some((scribe) => scribe.id === id) ? cluster.startScribe(id) : cluster.startWorker(id));
   }
 
   /** Makes worker `id` the leader, waits for a new data blob if there are named logs, and compacts the log. */
-  async lead(id: string, version: Version, other: { readonly id: string; readonly version: Version }): Promise<void> {
-    const { cluster, hasDataBlobs } = this.#stage;
-    while ((await cluster.leader()).id !== id) await this.restart(other.id, other.version);
+  async lead(id: string, version: Version): Promise<void> {
+    const { cluster, previous, hasDataBlobs } = this.#stage;
+    for (let leader = await cluster.leader(); leader.id !== id; leader = await cluster.leader())
+      await this.restart(leader.id, this.#versions.get(leader.id) ?? previous);
     const flushedBytes = async () => logsStats(await cluster.workerStatus(id))?.storage?.dataBlobBytes ?? 0;
     const before = await flushedBytes();
     if (hasDataBlobs) await until('another data blob', async () => (await flushedBytes()) > before || undefined);
@@ -82,12 +86,12 @@ class Rolling {
     await operator.changeMembers({ kind: 'archive', archive: { url: join(cluster.directory, 'archive'), tiering } });
   }
 
-  /** With two workers, one of each version. Both lead in turn, and each starts from a snapshot of the other. */
+  /** Takes a worker of each version. Both lead in turn, and each starts from a snapshot of the other. */
   async bothLead(old: string, young: string): Promise<void> {
     const { previous, current } = this.#stage;
-    await this.lead(old, previous, { id: young, version: current });
+    await this.lead(old, previous);
     await this.restart(young, current);
-    await this.lead(young, current, { id: old, version: previous });
+    await this.lead(young, current);
     await this.restart(old, previous);
   }
 }
@@ -124,7 +128,7 @@ async function trimOnOldWorkers(rolling: Rolling, { logs, client }: Caller, curr
 async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
   const { options, workload: make } = MACHINES[machine]!;
   const flagsOf = (): readonly string[] => (machine === 'logs' ? SMALL_DATA_BLOBS : []);
-  const cluster = await Cluster.create({ ...options, workers: 2, program: previous.program, flagsOf });
+  const cluster = await Cluster.create({ ...options, workers: 3, program: previous.program, flagsOf });
   await cluster.endAfter(async () => {
     // The `dev` and `fleet up` of the previous version have formatted their scribes in advance, too.
     await formatCluster(cluster.directory, Object.fromEntries(cluster.scribes.map(({ id, address }) => [id, address])));
@@ -151,12 +155,13 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
     await change(current, 'a', 'w2');
     await rolling.bothLead('w1', 'w2');
     say('leaders of both versions have served scribes of both');
-    // Named logs move to their new version when the last worker is upgraded, and then there is no way back.
-    await change(current, 'b', 'c', ...(machine === 'kv' ? ['w1'] : []));
+    // Named logs move to their new version when the last worker is upgraded, and then there is no way back. A worker
+    // holds that move back only while it runs, so one worker of the previous version must be running at all times.
+    await change(current, 'b', 'c', 'w1', ...(machine === 'kv' ? ['w3'] : []));
     say('upgraded as far as can be undone');
-    await change(previous, 'w1', 'w2', 'a', 'b', 'c');
+    await change(previous, 'w1', 'w2', 'w3', 'a', 'b', 'c');
     say('taken back');
-    await change(current, 'a', 'b', 'c', 'w1', 'w2');
+    await change(current, 'a', 'b', 'c', 'w1', 'w2', 'w3');
     await until('the new version of the state machine', async () => {
       const status = await cluster.workerStatus('w1');
       return (status && status.code === status.startedCode) || undefined;
