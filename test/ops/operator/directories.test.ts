@@ -18,12 +18,17 @@ async function asNobody(action: () => Promise<void>): Promise<void> {
   await action().finally(() => process.seteuid?.(user));
 }
 
-describe('createFile', () => {
-  const directory = temporaryDirectory();
-  const path = join(directory, 'cluster.json');
-  if (process.geteuid?.() === 0) chownSync(directory, NOBODY, NOBODY);
+/** Node.js 20 refuses to change its user if it was built with a shared libuv, as it is in conda-forge. */
+const skip = await asNobody(async () => {}).then(
+  () => false,
+  (error: Error) => `this process cannot leave the user root: ${error.message}`,
+);
 
-  test('removes the file if its directory cannot be synced, so that a retry works', async () => {
+describe('createFile', () => {
+  test('removes the file if its directory cannot be synced, so that a retry works', { skip }, async () => {
+    const directory = temporaryDirectory();
+    const path = join(directory, 'cluster.json');
+    if (process.geteuid?.() === 0) chownSync(directory, NOBODY, NOBODY);
     chmodSync(directory, WRITE_ONLY);
     await asNobody(() => assert.rejects(createFile(path, 'text'), { code: 'READ_ONLY' }));
     chmodSync(directory, 0o700);
@@ -33,6 +38,9 @@ describe('createFile', () => {
   });
 
   test('does not overwrite an existing file', async () => {
+    const directory = temporaryDirectory();
+    const path = join(directory, 'cluster.json');
+    await createFile(path, 'text');
     await assert.rejects(createFile(path, 'another'), { code: 'NOT_EMPTY' });
     assert.equal(readFileSync(path, 'utf8'), 'text');
     assert.deepEqual(readdirSync(directory), ['cluster.json']);
