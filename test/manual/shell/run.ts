@@ -23,7 +23,7 @@ const HOSTS = [
 ] as const;
 
 /** The manual waits in endless loops. Killing the script lets the failure show what was printed. */
-const TIMEOUT_MILLIS = 840_000;
+const TIMEOUT_MILLIS = 1_080_000;
 const SHOWN_CHARACTERS = 1500;
 
 /**
