@@ -39,7 +39,11 @@ const BATCH_BYTES = 2048;
 const MESSAGES_BETWEEN = 200;
 const CATCH_UP_REST_MILLIS = 1_000;
 const TRIM_REST_MILLIS = 500;
-const BACKOFF = { initialDelay: 50, maxDelay: 200, multiplier: 2 };
+/**
+ * By default, the official client retries one address for ever. A reader must give up instead, because a fault may have
+ * replaced its host. Its next read then goes to the new address.
+ */
+const BACKOFF = { initialDelay: 50, maxDelay: 200, multiplier: 2, maxRetries: 5 };
 const CONTENT_TYPE = 'application/json';
 
 interface StreamState {
