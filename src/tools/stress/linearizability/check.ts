@@ -11,7 +11,7 @@
  * gets the same verdict on every computer.
  */
 import { type Action, type Operation, REFUSED, type Result } from './history.ts';
-import { perform } from './model.ts';
+import { perform, type Value } from './model.ts';
 import { type SearchResult, searchOrder } from './search.ts';
 
 /** The number of configurations to visit per key before giving up. Each takes a few hundred bytes of memory. */
@@ -114,7 +114,8 @@ function shortestInvalid(
  */
 function explain(key: string, operations: readonly Operation[], budget: number): string {
   const { last, beginning } = shortestInvalid(operations, budget);
-  const { longest, value } = searchOrder(beginning, budget);
+  const { longest } = searchOrder(beginning, budget);
+  const value = longest.reduce<Value>((before, { action }) => perform(before, action).value, undefined);
   const placed = new Set(longest);
   const unplaced = beginning.filter((operation) => !placed.has(operation) && operation.ending.kind !== 'not-executed');
   const lines = [

@@ -41,8 +41,6 @@ export interface SearchResult {
   readonly verdict: 'valid' | 'invalid' | 'undecided';
   /** The longest order found in which every answer is right; the whole linearization when valid. */
   readonly longest: readonly Operation[];
-  /** The value after `longest`. */
-  readonly value: Value;
   readonly configurations: number;
 }
 
@@ -166,17 +164,17 @@ function overwritesBlindly({ action: { kind }, isUnknown }: Choice): boolean {
 export function searchOrder(operations: readonly Operation[], budget: number): SearchResult {
   const search = new Search(operations);
   const stack: Frame[] = [{ value: undefined, usedUnknown: 0n, choices: search.choices(0n), next: 0, made: undefined }];
-  let longest: { count: number; order: readonly Operation[]; value: Value } = { count: 0, order: [], value: undefined };
+  let longest: { count: number; order: readonly Operation[] } = { count: 0, order: [] };
   let placedCount = 0;
 
   const keepLongest = (): void => {
     if (placedCount <= longest.count) return;
     const order = stack.flatMap(({ made }) => (made === undefined ? [] : [made.operation]));
-    longest = { count: placedCount, order, value: stack.at(-1)!.value };
+    longest = { count: placedCount, order };
   };
   const finish = (verdict: SearchResult['verdict']): SearchResult => {
     keepLongest();
-    return { verdict, longest: longest.order, value: longest.value, configurations: search.configurations };
+    return { verdict, longest: longest.order, configurations: search.configurations };
   };
   const goBack = ({ made }: Frame): void => {
     keepLongest();

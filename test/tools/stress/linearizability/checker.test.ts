@@ -227,6 +227,15 @@ describe('the linearizability checker', () => {
     assert.doesNotMatch(report, /\[9, 10\]/);
   });
 
+  test('shows the text of an append that has lost its answer, even if nobody has read that text', () => {
+    const rows: Row[] = [
+      ['a', append('70,'), 1, 'unknown'],
+      ['b', append('1,'), 2, 3, 5],
+      ['b', get, 4, 5, '1,'],
+    ];
+    assert.match(checkHistory(operationsOf(rows)).report, /leaves the value "70,1,".*would answer "70,1,"/s);
+  });
+
   test('says undecided, and not valid, when its budget is used up', () => {
     const verdict = checkHistory(operationsOf(GOOD['one client after another']!), 2);
     assert.equal(verdict.verdict, 'undecided');
@@ -426,43 +435,29 @@ function checkAgainstNaive(history: readonly Operation[]): void {
 }
 
 describe('the linearizability checker, on generated histories', () => {
-  test('accepts every history of a sequential execution', () => {
-    fc.assert(
-      fc.property(fc.array(call, { maxLength: 60 }), (calls) => {
-        const { verdict, report } = checkHistory(execute(calls));
-        assert.equal(verdict, 'valid', report);
-      }),
-      { numRuns: 3_000 },
-    );
-  });
+  for (const [name, callsUpTo, anyAnswer] of [
+    ['any key', (maxLength: number) => fc.array(call, { minLength: 1, maxLength }), anyResult],
+    ['a list', callsOnList, anyListResult],
+  ] as const) {
+    test(`accepts every history of a sequential execution on ${name}`, () => {
+      fc.assert(
+        fc.property(callsUpTo(60), (calls) => {
+          const { verdict, report } = checkHistory(execute(calls));
+          assert.equal(verdict, 'valid', report);
+        }),
+        { numRuns: 3_000 },
+      );
+    });
 
-  test('classifies an execution with one answer changed as the naive checker does', () => {
-    fc.assert(
-      fc.property(fc.array(call, { minLength: 1, maxLength: 6 }), fc.nat(5), anyResult, (calls, changed, result) =>
-        checkAgainstNaive(withResult(execute(calls), changed, result)),
-      ),
-      { numRuns: 10_000 },
-    );
-  });
-
-  test('accepts every history of a list', () => {
-    fc.assert(
-      fc.property(callsOnList(60), (calls) => {
-        const { verdict, report } = checkHistory(execute(calls));
-        assert.equal(verdict, 'valid', report);
-      }),
-      { numRuns: 3_000 },
-    );
-  });
-
-  test('classifies the history of a list with one answer changed as the naive checker does', () => {
-    fc.assert(
-      fc.property(callsOnList(6), fc.nat(5), anyListResult, (calls, changed, result) =>
-        checkAgainstNaive(withResult(execute(calls), changed, result)),
-      ),
-      { numRuns: 10_000 },
-    );
-  });
+    test(`classifies an execution on ${name} with one answer changed as the naive checker does`, () => {
+      fc.assert(
+        fc.property(callsUpTo(6), fc.nat(5), anyAnswer, (calls, changed, result) =>
+          checkAgainstNaive(withResult(execute(calls), changed, result)),
+        ),
+        { numRuns: 10_000 },
+      );
+    });
+  }
 
   test('classifies arbitrary small histories as the naive checker does', () => {
     fc.assert(fc.property(fc.array(anyOperation, { maxLength: 6 }), checkAgainstNaive), { numRuns: 10_000 });
