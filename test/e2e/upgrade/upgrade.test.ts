@@ -69,15 +69,19 @@ class Rolling {
     await (cluster.scribes.some((scribe) => scribe.id === id) ? cluster.startScribe(id) : cluster.startWorker(id));
   }
 
+  #versionOf(id: string): Version {
+    return this.#versions.get(id) ?? this.#stage.previous;
+  }
+
   /** Makes worker `id` the leader, waits for a new data blob if there are named logs, and compacts the log. */
-  async lead(id: string, version: Version): Promise<void> {
-    const { cluster, previous, hasDataBlobs } = this.#stage;
+  async lead(id: string): Promise<void> {
+    const { cluster, hasDataBlobs } = this.#stage;
     for (let leader = await cluster.leader(); leader.id !== id; leader = await cluster.leader())
-      await this.restart(leader.id, this.#versions.get(leader.id) ?? previous);
+      await this.restart(leader.id, this.#versionOf(leader.id));
     const flushedBytes = async () => logsStats(await cluster.workerStatus(id))?.storage?.dataBlobBytes ?? 0;
     const before = await flushedBytes();
     if (hasDataBlobs) await until('another data blob', async () => (await flushedBytes()) > before || undefined);
-    const { code, stderr } = await this.run(version, 'snapshot', 'take', '--compact');
+    const { code, stderr } = await this.run(this.#versionOf(id), 'snapshot', 'take', '--compact');
     assert.equal(code, 0, stderr);
   }
 
@@ -89,9 +93,9 @@ class Rolling {
   /** Takes a worker of each version. Both lead in turn, and each starts from a snapshot of the other. */
   async bothLead(old: string, young: string): Promise<void> {
     const { previous, current } = this.#stage;
-    await this.lead(old, previous);
+    await this.lead(old);
     await this.restart(young, current);
-    await this.lead(young, current);
+    await this.lead(young);
     await this.restart(old, previous);
   }
 }
