@@ -108,7 +108,7 @@ export class ServerProcess {
     });
     const announced = new Promise<null>((resolve) => child.once('message', () => resolve(null)));
     this.ready = Promise.race([announced, this.exited]).then((exit) => {
-      if (exit !== null) throw startFailure(options.name ?? args[0], exit, this.output, logFile);
+      if (exit !== null) throw startFailure(options.name ?? args[0], exit, this.output);
     });
   }
 
@@ -164,14 +164,16 @@ function openUnnamedFile(): number {
 
 /**
  * Returns the error for a child that exited before it was ready. If the child's last line of output has the form
- * `scriptorium: CODE: message`, the error has that code. Otherwise it is IO_ERROR.
+ * `scriptorium: CODE: message`, the error has that code. Otherwise it is IO_ERROR, and quotes the output, because the
+ * log file of a temporary cluster is removed before anybody can read it.
  */
-export function startFailure(name: string | undefined, exit: Exit, output: string, logFile?: string): ScriptoriumError {
+export function startFailure(name: string | undefined, exit: Exit, output: string): ScriptoriumError {
+  // Ctrl+C reaches the children too. A child ignores it, but only once its modules are loaded.
+  if (exit.signal === 'SIGINT') return new ScriptoriumError('ABORTED', `${name}: interrupted before it was ready`);
   const lastLine = output.trimEnd().split('\n').at(-1)!;
   // The new error names its entry in the manual by itself, so the message must not name it again.
   const [, code = '', reason] = /^scriptorium: ([A-Z_]+): (.*?)(?: \(see \S+errors\.md#\w+\))?$/.exec(lastLine) ?? [];
   if (Object.hasOwn(ERRORS, code)) return new ScriptoriumError(code as ErrorCode, `${name}: ${reason}`);
   const end = exit.code ?? exit.signal ?? 'an error';
-  const more = logFile === undefined ? `it printed:\n${output}` : `see ${logFile}`;
-  return new ScriptoriumError('IO_ERROR', `${name}: exited with ${end} before it was ready; ${more}`);
+  return new ScriptoriumError('IO_ERROR', `${name}: exited with ${end} before it was ready; it printed:\n${output}`);
 }

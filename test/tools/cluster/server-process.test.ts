@@ -34,3 +34,14 @@ test('a failed start ignores the error that an earlier start has logged', async 
   appendFileSync(options.logFile, 'scriptorium: LOCKED: by another\n');
   await assert.rejects(ServerProcess.start([], options), { code: 'IO_ERROR', message: /exited with SIGKILL/ });
 });
+
+test('a start that fails without an error code quotes what the child has printed', async () => {
+  const options = child("console.error('no room for a thread'); process.exit(9);");
+  await assert.rejects(ServerProcess.start([], options), { code: 'IO_ERROR', message: /9.*no room for a thread/s });
+});
+
+test('a start that Ctrl+C ends is reported as an interruption', async () => {
+  const server = new ServerProcess([], child("process.once('disconnect', () => {});"));
+  server.kill('SIGINT');
+  await assert.rejects(server.ready, { code: 'ABORTED' });
+});
