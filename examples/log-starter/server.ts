@@ -1,4 +1,7 @@
 /** One copy of the store. It embeds a node of the replicated log, and serves HTTP. Any copy answers any request. */
+import { isUtf8 } from 'node:buffer';
+import { once } from 'node:events';
+import { setTimeout } from 'node:timers/promises';
 import { serve } from '@hono/node-server';
 import { Hono } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
@@ -22,7 +25,9 @@ const app = new Hono();
 app.use(bodyLimit({ maxSize: 65_536, onError: (c) => c.json({ error: 'the body is too large' }, 413) }));
 
 app.put('/keys/:key', async (c) => {
-  await map.set(c.req.param('key'), await c.req.text());
+  const body = Buffer.from(await c.req.arrayBuffer());
+  if (!isUtf8(body)) return c.json({ error: 'the value must be text in UTF-8' }, 400);
+  await map.set(c.req.param('key'), body.toString());
   return c.body(null, 204);
 });
 
@@ -49,7 +54,14 @@ const server = serve({ fetch: app.fetch, hostname: HTTP_HOST, port: Number(PORT)
   console.log(`Process ${process.pid} listens on http://${HTTP_HOST}:${PORT}`);
 });
 
-// The requests in flight finish first. Closing the log then hands the leadership to another copy.
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => server.close(() => void log.close()));
+// The requests in flight get 5 s to finish. Without that limit, a client that keeps its connection would prevent the
+// stop. Closing the log then hands the leadership to another copy.
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  process.on(signal, async () => {
+    await Promise.race([once(server.close(), 'close'), setTimeout(5000)]);
+    await log.close();
+    process.exit();
+  });
+}
 
 await map.follow();

@@ -88,13 +88,27 @@ async function useStarter(context: TestContext): Promise<void> {
   });
 }
 
-async function useLogStarter(): Promise<void> {
+async function useLogStarter(context: TestContext): Promise<void> {
   execFileSync('sh', ['-ec', withTarball(blockOn('install', '--store'))], { cwd: scratch, env });
   const project = join(scratch, 'my-store');
   const basePort = await reservePortBlock();
   for (const file of ['cluster.ts', 'server.ts'].map((name) => join(project, name)))
     writeFileSync(file, forTestHost(readFileSync(file, 'utf8'), basePort));
   await walkThrough('examples/log-starter/README.md', project, basePort, (script) => script, env);
+
+  const [port] = await freePorts(1);
+  const url = `http://127.0.0.1:${port}/keys/tea`;
+  const copy = new Application(context, project, port!, [process.execPath, 'dist/server.js'], { PORT: port });
+  await copy.start().ask();
+  await context.test('a value that is not text is refused, and not stored with other bytes', async () => {
+    assert.equal((await fetch(url, { method: 'PUT', body: Buffer.from('café', 'latin1') })).status, 400);
+    assert.equal((await fetch(url)).status, 404);
+  });
+  await context.test('a client that never finishes its request does not prevent the stop', async () => {
+    const stalled = request(url, { method: 'PUT', headers: { expect: '100-continue' } });
+    await once(stalled, 'continue');
+    await Promise.all([copy.end('SIGTERM'), once(stalled, 'error')]);
+  });
 }
 
 function measureCoverage(): void {
