@@ -368,7 +368,7 @@ export const CLOSED: readonly Scope[] = [
 
 /** Like `CLOSED`, but these take minutes. The three kinds of crash together cover every single crash. */
 export const CLOSED_WITH_TWO_WORKERS: readonly Scope[] = [
-  { name: 'two workers and three scribes from the beginning', cast: THREE, more: FROM_THE_BEGINNING },
+  { name: 'two workers and three scribes from the beginning, no crash', cast: THREE, more: FROM_THE_BEGINNING },
   crashOf('leader'),
   { ...crashOf('scribe'), joined: true },
   { ...crashOf('learner'), joined: true },

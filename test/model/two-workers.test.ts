@@ -1,4 +1,4 @@
-/** Explores every state of a new cluster with two workers. Each search takes minutes. model.test.ts has the smaller ones. */
+/** Explores every state of a new cluster with two workers. Two searches take minutes. model.test.ts has the smaller ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { rotation } from '../harness/rotation.ts';
