@@ -54,7 +54,9 @@ class ProbeContent {
 
  private:
   static_assert(kSizes[3] % kMaxAlignment == 0);
-  AlignedBuffer bytes_{size_t{kDepths[3]} * kSizes[3], kMaxAlignment};
+  // The journal writes large blocks from huge pages, so the probe does too. A virtual disk can be much slower with
+  // small pages, and the journal would then seem faster than its disk.
+  AlignedBuffer bytes_{size_t{kDepths[3]} * kSizes[3], kHugePageBytes};
   uint64_t stamp_ = 0;
 };
 
