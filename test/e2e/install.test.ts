@@ -104,9 +104,18 @@ async function useLogStarter(context: TestContext): Promise<void> {
     assert.equal((await fetch(url, { method: 'PUT', body: Buffer.from('café', 'latin1') })).status, 400);
     assert.equal((await fetch(url)).status, 404);
   });
+  const beginPut = async () => {
+    const put = request(url, { method: 'PUT', headers: { expect: '100-continue' } });
+    await once(put, 'continue');
+    return put;
+  };
+  await context.test('a client that disconnects during a PUT sets nothing, and is not logged as a bug', async () => {
+    await once((await beginPut()).destroy(), 'error');
+    assert.equal((await fetch(url)).status, 404);
+    assert.doesNotMatch(copy.output, /aborted/i);
+  });
   await context.test('a client that never finishes its request does not prevent the stop', async () => {
-    const stalled = request(url, { method: 'PUT', headers: { expect: '100-continue' } });
-    await once(stalled, 'continue');
+    const stalled = await beginPut();
     await Promise.all([copy.end('SIGTERM'), once(stalled, 'error')]);
   });
 }
