@@ -120,6 +120,15 @@ test("the guide's store on one disk keeps every acknowledged write through kill 
   await assertTrimmed(log);
 });
 
+test("the guide's store returns the bytes that it was given, even if they are not text", async (context) => {
+  const [port] = await freePorts(1);
+  await new Host(context, 'one-disk.js', port!).application.answer('POST');
+  const url = `http://127.0.0.1:${port}/bytes`;
+  const body = Uint8Array.from({ length: 256 }, (_, byte) => byte);
+  assert.ok((await fetch(url, { method: 'PUT', body })).ok);
+  assert.deepEqual(new Uint8Array(await (await fetch(url)).arrayBuffer()), body);
+});
+
 test("the guide's store and the contract of a log survive kill -9 of each of three hosts, and a lost disk", async (context) => {
   const ports = await freePorts(6);
   const peers = ports.slice(3).map((port) => `127.0.0.1:${port}`);
