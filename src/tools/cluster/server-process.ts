@@ -163,9 +163,9 @@ function openUnnamedFile(): number {
 }
 
 /**
- * Returns the error for a child that exited before it was ready. If the child's last line of output has the form
- * `scriptorium: CODE: message`, the error has that code. Otherwise it is IO_ERROR, and quotes the output, because the
- * log file of a temporary cluster is removed before anybody can read it.
+ * Returns the error for a child that exited before it was ready. If Ctrl+C has ended the child, the error is ABORTED.
+ * If the child's last line of output has the form `scriptorium: CODE: message`, the error has that code. Otherwise it
+ * is IO_ERROR, and quotes the output, because the log file of a temporary cluster is removed before anybody can read it.
  */
 export function startFailure(name: string | undefined, exit: Exit, output: string): ScriptoriumError {
   // Ctrl+C reaches the children too. A child ignores it, but only once its modules are loaded.
