@@ -105,6 +105,8 @@ export async function survivorAhead(world: World): Promise<void> {
   const survivor = random.pick(cluster.scribes);
   await outgrowDisks(site);
   await world.sleep(10_000);
+  // Only the archive can make room on full disks. If it is still behind when its store fails, writes are rightly refused.
+  await untilArchived(site);
   await withFailingStore(site, 1, async () => {
     await site.write(random.integer(1, 12));
     if (random.chance(0.5)) await snapshot(site);
