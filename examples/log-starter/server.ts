@@ -43,7 +43,7 @@ app.get('/readyz', async (c) => {
 
 app.onError((error, c) => {
   // A client that disconnects while it sends its request causes an error too. Nobody waits for this answer.
-  if (c.req.raw.signal.aborted) return c.body(null, 400);
+  if (c.req.raw.signal.aborted && 'code' in error && error.code === 'ECONNRESET') return c.body(null, 400);
   if (!isScriptoriumError(error)) {
     console.error(error);
     return c.json({ error: 'the service has a bug; its log has the details' }, 500);
