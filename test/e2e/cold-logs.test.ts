@@ -10,7 +10,6 @@ import { test } from 'node:test';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { logsStats } from '../../src/apps/logs/server/status.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
-import { askStatus, isScribe } from '../../src/net/rpc/status-queries.ts';
 import type { WorkerStatus } from '../../src/net/status/status.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { archiveStats } from '../../src/ops/archive/service/status.ts';
@@ -118,12 +117,16 @@ async function readAll(cluster: LocalCluster, worker: number, records: number, w
   console.log(`all is read back ${what}: ${mib((LOGS * records * RECORD_BYTES) / seconds)}/s`);
 }
 
-/** Waits until the archive has caught up with the log, and the worker's statistics count at least `bytes`. */
-const settled = ({ clusterId, workers }: LocalCluster, bytes: number): Promise<WorkerStatus> =>
+/**
+ * Waits until the archive has caught up with the log, and the leader's statistics count at least `bytes`. Only the
+ * leader reports the archive's progress, and on a busy host the leadership can move. So every worker is asked.
+ */
+const settled = (cluster: LocalCluster, bytes: number): Promise<WorkerStatus> =>
   until('the archive to have all', async () => {
-    const status = await askStatus(workers[0]!.address, { clusterId });
-    const isLevel = !isScribe(status) && archiveStats(status)?.progress?.lagMillis === 0;
-    return isLevel && (logsStats(status)?.bytes ?? 0) >= bytes ? status : undefined;
+    const statuses = await Promise.all(cluster.workers.map(({ id }) => cluster.workerStatus(id)));
+    return statuses.find(
+      (status) => status && archiveStats(status)?.progress?.lagMillis === 0 && (logsStats(status)?.bytes ?? 0) >= bytes,
+    );
   });
 
 async function fill(site: Site, archive: string): Promise<void> {
