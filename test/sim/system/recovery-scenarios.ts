@@ -106,6 +106,7 @@ export async function survivorAhead(world: World): Promise<void> {
   await outgrowDisks(site);
   await world.sleep(10_000);
   // Only the archive can make room on full disks. If it is still behind when its store fails, writes are rightly refused.
+  // After several gaps, the archive may need ORDER_MILLIS (uploader.ts) for the snapshot at which it resumes.
   await untilArchived(site);
   await withFailingStore(site, 1, async () => {
     await site.write(random.integer(1, 12));
