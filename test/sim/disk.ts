@@ -47,7 +47,7 @@ export interface ScribeDisk extends FreeSpace {
   rot(node: LogNode): boolean;
   /** Reads the batch only to find out whether it is damaged. */
   scrub(node: LogNode): void;
-  /** What starting, reading and scrubbing have found damaged since the last call. */
+  /** What starting, reading, scrubbing and compacting have found damaged since the last call. */
   takeFound(): readonly LogNode[];
   /** What was found damaged and is not repaired yet. */
   knownDamage(): readonly LogNode[];

@@ -329,6 +329,7 @@ export class ScribeHost extends Host implements LogStore {
     this.#reportedAt = Math.max(this.#reportedAt, this.world.schedule.now + this.random.next() * 0.5);
     this.world.schedule.at(this.#reportedAt, () =>
       this.whenRunning(() => {
+        this.#hearOfDamage(); // the journal compacts between its writes, and may meet damage then
         this.#driver.durable(writeSequence, 1);
         this.settle();
       }),

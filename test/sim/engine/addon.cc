@@ -6,9 +6,11 @@
 // to a new disk, then closes the journal on the old disk, and only then frees the old disk.
 #include <napi.h>
 
+#include <map>
 #include <memory>
 
 #include "addon/addon_values.h"
+#include "base/crc32c.h"
 #include "fast_path_rule.h"
 #include "journal/journal.h"
 #include "stepped_queue.h"
@@ -97,12 +99,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     failure_ = Status();
     found_.clear();
     Result<std::unique_ptr<Journal>> opened = Journal::Open(*disk_, options_, *this);
-    if (!opened.ok() && bug_ == Bug::kCuts) {
-      Result<RepairPlan> plan = PlanRepair(*disk_, kDirectory);
-      if (plan.ok() && plan.value().cut && RepairDirectory(*disk_, kDirectory, plan.value().cut->at).ok()) {
-        opened = Journal::Open(*disk_, options_, *this);
-      }
-    }
+    if (!opened.ok() && CutTail()) opened = Journal::Open(*disk_, options_, *this);
     if (!opened.ok()) return Throw(info.Env(), opened.status());
     journal_ = std::move(opened.value());
     (void)queue_->TakeSubmitted();  // Discards the writes that probed the write mode.
@@ -110,6 +107,21 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     Napi::Object log;
     journal_->VisitSublog(0, [&](const Sublog& sublog) { log = addon::ToObject(info.Env(), sublog.Summary()); });
     return log;
+  }
+
+  // Repairs a refused journal as an operator would, and returns true if it did. Only one refusal is right: the log of
+  // a reused file may end exactly at a sector that rotted in the file's earlier use. That sector is neither a block nor
+  // the old content that the journal expects. The caller still checks that no durable record is lost.
+  bool CutTail() {
+    Result<RepairPlan> plan = PlanRepair(*disk_, kDirectory);
+    if (!plan.ok() || !plan.value().cut) return false;
+    const Position at = plan.value().cut->at;
+    return (bug_ == Bug::kCuts || HoldsOldRot(at)) && RepairDirectory(*disk_, kDirectory, at).ok();
+  }
+
+  bool HoldsOldRot(Position at) const {
+    const auto rotted = rotted_.find(Crc32c(&disk_->Content(PathOf(at.segment)).at(at.offset), kSectorBytes));
+    return rotted != rotted_.end() && rotted->second < at.segment;
   }
 
   void CutDamagedTail() {
@@ -272,7 +284,12 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     const ReadPlan::Piece& piece = plan.value().pieces.front();
     Status status =
         Turn(PathOf(piece.segment), piece.offset + kBatchHeaderBytes, piece.bytes - kBatchHeaderBytes, seed.value());
-    return status.ok() ? Napi::Boolean::New(info.Env(), true) : Throw(info.Env(), status);
+    if (!status.ok()) return Throw(info.Env(), status);
+    const std::vector<uint8_t> content = disk_->Content(PathOf(piece.segment));
+    for (size_t at = piece.offset / kSectorBytes * kSectorBytes; at < piece.offset + piece.bytes; at += kSectorBytes) {
+      rotted_[Crc32c(&content[at], kSectorBytes)] = piece.segment;
+    }
+    return Napi::Boolean::New(info.Env(), true);
   }
 
   Status Turn(const std::string& path, uint64_t offset, size_t bytes, uint64_t random) {
@@ -327,7 +344,8 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
   std::unique_ptr<Journal> journal_;
   uint64_t durable_ = 0;
   Status failure_;
-  std::vector<DamagedRange> found_;  // Damage that reads have found since the last TakeFound.
+  std::vector<DamagedRange> found_;      // Damage that reads have found since the last TakeFound.
+  std::map<uint32_t, uint64_t> rotted_;  // The checksum of each sector of a rotted batch, and its segment's number.
 };
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
