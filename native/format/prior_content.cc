@@ -38,6 +38,18 @@ uint32_t PriorContent::CountUnwritten(std::span<const uint32_t> crcs, uint32_t o
   return count;
 }
 
+// A written sector can equal the prior content by coincidence. `same_sectors` counts these coincidences, so only a
+// higher count shows a torn block.
+//
+// Recovery keeps an intact block whose padding was never written, and that block may rot later. It must not look torn
+// then. So the padding is counted as the zeros that the writer meant, whatever the disk holds there.
+bool PriorContent::IsTorn(std::span<const uint8_t> block, const BlockHeader& header) const {
+  const auto used = static_cast<uint32_t>(RoundUp(kBlockHeaderBytes + header.content_bytes, kSectorBytes));
+  const std::vector<uint8_t> padding(header.block_bytes - used);
+  return CountUnwritten(block.first(used), header.offset) + CountUnwritten(padding, header.offset + used) >
+         header.same_sectors;
+}
+
 void NotePriorContent(std::span<const uint8_t> bytes, uint64_t offset, uint8_t* table) {
   std::vector<uint32_t> crcs(bytes.size() / kSectorBytes);
   Crc32cSectors(bytes.data(), crcs.size(), crcs.data());

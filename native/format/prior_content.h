@@ -37,6 +37,8 @@ class PriorContent {
   bool AllUnwritten(std::span<const uint8_t> bytes, uint32_t offset) const {
     return CountUnwritten(bytes, offset) == bytes.size() / kSectorBytes;
   }
+  // Returns true if a crash has left some of the records of `block` unwritten. `header` is the block's valid header.
+  bool IsTorn(std::span<const uint8_t> block, const BlockHeader& header) const;
 
  private:
   std::shared_ptr<const AlignedBuffer> table_;  // Checksums of a reused file's old data. Null if the file is new.

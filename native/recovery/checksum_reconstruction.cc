@@ -187,10 +187,8 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   // The writer puts a block into a segment only when all blocks of earlier segments are durable. So this block was
   // durable if the next segment's first block continues it. The mere existence of the next segment proves nothing.
   if (follows && successor->previous_crc == header.header_crc) return verified;
-  // Nothing shows that the block was durable, so it may be torn: some of its sectors may never have been written. Such
-  // sectors still have the file's prior content. But a written sector can equal the prior content by coincidence.
-  // `same_sectors` counts these coincidences, so only a higher count shows a torn block.
-  if (prior.CountUnwritten(verified.value()->bytes, offset) > header.same_sectors) return unverified;
+  // Nothing shows that the block was durable, so it may be torn: some of its sectors may never have been written.
+  if (prior.IsTorn(verified.value()->bytes, header)) return unverified;
   return verified;
 }
 

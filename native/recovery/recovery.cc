@@ -568,10 +568,8 @@ Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorConten
   }
   Result<std::span<const uint8_t>> block = scanner.View(offset, found.value().header.block_bytes);
   if (!block.ok()) return block.status();
-  // An interrupted write leaves some sectors unchanged. A complete write can too, if their new bytes equal the old
-  // bytes. `same_sectors` is the number of sectors that a complete write leaves unchanged.
-  const bool unwritten_sectors = prior.CountUnwritten(block.value(), offset) > found.value().header.same_sectors;
-  return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
+  const bool is_damaged = found.value().kind == Found::Kind::kDamagedContent;
+  return is_damaged && prior.IsTorn(block.value(), found.value().header) ? Status() : uncertain;
 }
 
 // Asserts the properties of a successful result that the journal relies on. Bad data on the disk cannot trigger these

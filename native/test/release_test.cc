@@ -184,6 +184,34 @@ TEST("S21 S06: recovery detects a torn write in a reused segment and ignores the
   CHECK_CODE(Journal::Open(*stopped, TinyOpen(), ignored).status(), Code::kCorrupt);
 }
 
+TEST("S21 R29: a block that lacks only its padding is not torn, so rot in its batch is reported as damage") {
+  FaultFileSystem disk(13);
+  CHECK_OK(Journal::Format(disk, TinyFormat()));
+  auto journal = MustOpen(disk);
+  Fill(*journal, 0, 5);
+  DropAll(*journal, 0);
+  Fill(*journal, 0, 4);
+  const auto earlier = disk.AfterRestart();
+  CHECK_OK(journal->Append(MakeBatch(0, 1, 10, 1, 1000)).status());
+  Finish(*journal);
+  const auto stopped = disk.AfterRestart();
+  const BlockSummary last = InspectDirectory(*stopped, kDirectory, SIZE_MAX).blocks.back();
+  const std::string path = JoinPath(kDirectory, SegmentName(last.segment));
+  const Bytes whole = stopped->Content(path);
+  const auto padding = static_cast<std::ptrdiff_t>(
+      last.header.offset + RoundUp(kBlockHeaderBytes + last.header.content_bytes, kSectorBytes));
+  // The padding keeps the file's old content, and one bit of the batch flips.
+  Bytes bytes = earlier->Content(path);
+  std::copy(whole.begin(), whole.begin() + padding, bytes.begin());
+  CHECK(bytes != whole);
+  bytes.at(last.header.offset + 600) ^= 1;
+  stopped->SetContent(path, bytes);
+  const auto opened = MustOpen(*stopped);
+  CHECK_EQUAL(TailOf(*opened, 0), 10U);
+  CHECK_EQUAL(opened->Damage().size(), 1U);
+  CHECK_EQUAL(opened->Damage().front().from, 10U);
+}
+
 TEST("S21: the sector checksums after a footer match the segment, and are ignored once they are damaged") {
   FaultFileSystem disk(16);
   CHECK_OK(Journal::Format(disk, TinyFormat()));

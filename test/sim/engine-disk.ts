@@ -54,13 +54,6 @@ export class EngineDisk implements ScribeDisk {
   #isDown = true;
   /** A batch has rotted since the last recovery, so `#recovered` is out of date. */
   #isStale = false;
-  /**
-   * The batches whose writes a crash interrupted, and that recovery kept. The padding of their blocks may be unwritten,
-   * so rot would make those blocks look torn, and the journal would refuse to open. A real journal starts to write a
-   * seal when it opens, which ends that risk. The engine here is reopened at the crash, and writes nothing while the
-   * scribe is down. So these batches do not rot until a write has completed.
-   */
-  readonly #unsealed = new Set<LogNode | null>();
   /** Chooses the bits that rot flips. */
   readonly #bits: Random;
   readonly #bug: EngineBug;
@@ -179,7 +172,6 @@ export class EngineDisk implements ScribeDisk {
     const durable = this.#engine.complete(write);
     // Compaction may have met damage. Check that finding now, because the image may be about to drop the batch.
     this.#found = [...this.takeFound()];
-    this.#unsealed.clear();
     const later = this.#pending.findIndex(({ writeSequence }) => writeSequence > durable);
     const last = this.#replay(later < 0 ? this.#pending.length : later, replayed);
     const repaired = this.#repairing.filter(({ writeSequence }) => writeSequence <= durable);
@@ -200,23 +192,18 @@ export class EngineDisk implements ScribeDisk {
   }
 
   crash(random: Random, replayed: (record: DiskRecord) => void): void {
-    this.#replay(this.#recover(random.integer(0, 2 ** 32)), (record) => {
-      this.#unsealed.add(record.node);
-      replayed(record);
-    });
+    this.#replay(this.#recover(random.integer(0, 2 ** 32)), replayed);
     this.#pending = [];
     this.#isDown = true;
     // A pending repair may have survived the crash.
     for (const { node } of this.#repairing.splice(0)) {
-      if (this.image.at(node.firstIndex) !== node || !this.#isReadable(node)) continue;
-      this.image.corrupt.delete(node);
-      this.#unsealed.add(node);
+      if (this.image.at(node.firstIndex) === node && this.#isReadable(node)) this.image.corrupt.delete(node);
     }
   }
 
   rot(node: LogNode): boolean {
-    if (this.image.corrupt.has(node) || this.#unsealed.has(node)) return false;
-    if (!this.#engine.rotBatch(node.firstIndex, this.#bits.integer(0, 2 ** 32))) return false;
+    if (this.image.corrupt.has(node) || !this.#engine.rotBatch(node.firstIndex, this.#bits.integer(0, 2 ** 32)))
+      return false;
     this.image.corrupt.add(node);
     this.#isStale = this.#isDown;
     return true;
