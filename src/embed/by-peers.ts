@@ -460,11 +460,15 @@ export class Servers {
     const isAlone = this.#plan.worker === null ? this.#plan.peers.length === 0 : !peering.hasOthers;
     const mayBeMissed = hasAddress && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);
+    const wasBlank = formatted === null;
     while (formatted === null) {
       await form(peering, localVolume, this.security, mayBeMissed);
       formatted = await readVolume(role);
     }
-    await checkOwnership(peering, localVolume, formatted);
+    // A disk that was just formatted to join a cluster has a new uuid, so it cannot be a copy. The first scribes of a
+    // cluster know their members, and are still checked: their uuids come from a file, which may have been copied.
+    const isNewcomer = wasBlank && formatted.configuration.scribes.length === 0;
+    if (!isNewcomer) await checkOwnership(peering, localVolume, formatted);
     if (!peering.usesTls) await runWithoutSecret(peering, localVolume, formatted);
     else await takeFirstSecret(peering, localVolume, formatted);
     await signUnderNewSecret(peering, localVolume, formatted);
