@@ -54,6 +54,8 @@ export async function checkRestore(
     const { address, http } = leader!;
     await check({ workers: [address], http: [http], access: ANYBODY, tls: undefined });
   } catch (error) {
+    // The restored cluster's files are deleted with it, so this is the only trace of what its servers did.
+    for (const server of restored.processes.values()) console.error(server.output.slice(-3000));
     (error as Error).message = `in the restored cluster: ${(error as Error).message}`;
     throw error;
   } finally {
