@@ -100,6 +100,8 @@ export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<
  * reader holds only what it has yet to read, on one scribe, and only while it keeps reading. That is too little for a
  * caller that reads twice, or does other slow work in between. This function is itself a reader that never moves on,
  * so the scribes limit its hold like any other (node/scribe/retention/plan.ts).
+ *
+ * A scribe ignores a hold on entries that it has dropped. Such a scribe is asked to keep what it still has.
  */
 export async function withHeldHistory<T>(
   access: Access,
@@ -108,13 +110,17 @@ export async function withHeldHistory<T>(
   use: () => Promise<T>,
 ): Promise<T> {
   const ending = new AbortController();
-  const scribes = addresses.map((address) => ({ address, link: null as Promise<ReadLink> | null }));
+  const scribes = addresses.map((address) => ({ address, after, link: null as Promise<ReadLink> | null }));
   const hold = async (scribe: (typeof scribes)[number]): Promise<void> => {
     const options = { ...access, address: scribe.address, isThrottled: () => true };
     const opening = scribe.link ?? ReadLink.open(options, ending.signal);
     scribe.link = opening;
     try {
-      await (await opening).read(1, after);
+      for (;;) {
+        const { outcome, hint } = await (await opening).read(1, scribe.after);
+        if (outcome !== 'gone' || hint.index <= scribe.after.index) return;
+        scribe.after = hint;
+      }
     } catch (error) {
       scribe.link = null;
       await (await opening).close();

@@ -79,7 +79,9 @@ export async function withClusterHistory<T>(
   reading: ArchiveReading = {},
 ): Promise<T> {
   const found = await furthestScribe(access, addresses);
-  const read = (): Promise<T> => withHistoryOf(found, access, addresses, use, reading);
+  // The start of the log can move until the hold is in place, so ask for it again.
+  const read = async (): Promise<T> =>
+    await withHistoryOf(await furthestScribe(access, addresses), access, addresses, use, reading);
   return await withHeldHistory(access, addresses, found.status.logStart, read);
 }
 
