@@ -5,15 +5,18 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { runLoad } from '../../../src/tools/load/load.ts';
 import type { Recorded } from '../../../src/tools/load/recorder.ts';
+import { inVirtualTime } from '../../harness/virtual-time.ts';
 
 const STALL_MILLIS = 400;
 const LONGER_THAN_THE_LOAD_MILLIS = 1300;
+
+const runVirtually: typeof runLoad = (target, options) => inVirtualTime(() => runLoad(target, options));
 
 /** Loads a target that answers at once, but the tenth call only after a while. */
 async function loadStallingTarget(rate: number | null, stallMillis = STALL_MILLIS): Promise<Recorded> {
   const answer = (first: number): Promise<void> => (first === 10 ? delay(stallMillis) : delay(1));
   const target = { caller: () => answer, acknowledged: () => undefined };
-  return await runLoad(target, { queueDepth: 1, rate, batch: 1, seconds: 1, warmupSeconds: 0 });
+  return await runVirtually(target, { queueDepth: 1, rate, batch: 1, seconds: 1, warmupSeconds: 0 });
 }
 
 test('an open loop counts the calls that a stall delays, a closed loop only the one that stalls', async () => {
@@ -25,6 +28,7 @@ test('an open loop counts the calls that a stall delays, a closed loop only the 
   assert.ok(closed.longestGapMicros > 300_000, 'the stall shows as a gap');
 });
 
+// This test keeps the real timers, because only they can fire slightly early.
 test('every second is reported, the last one too', async () => {
   const target = { caller: () => () => delay(1), acknowledged: () => undefined };
   const { perSecond } = await runLoad(target, { queueDepth: 1, rate: null, batch: 1, seconds: 1, warmupSeconds: 0 });
@@ -35,7 +39,7 @@ test('an unanswered call counts as failed, with its whole waiting time as latenc
   const answer = (first: number): Promise<void> => (first === 3 ? new Promise(() => {}) : delay(1));
   const target = { caller: () => answer, acknowledged: () => undefined };
   const options = { queueDepth: 2, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, timeoutSeconds: 0.1 };
-  const { errors, latencyMicros, openAtEnd } = await runLoad(target, options);
+  const { errors, latencyMicros, openAtEnd } = await runVirtually(target, options);
   assert.deepEqual(errors, { DEADLINE_EXCEEDED: 1 });
   assert.ok(openAtEnd >= 1);
   assert.ok(latencyMicros.max > 1_000_000, `${latencyMicros.max} µs`);

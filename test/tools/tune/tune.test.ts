@@ -1,7 +1,7 @@
 /** Tests what `tune` concludes from measurements. The measurements are made up, so that the right answer is known. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { setImmediate, setTimeout } from 'node:timers/promises';
+import { setTimeout } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { median } from '../../../src/base/statistics.ts';
 import { describePage } from '../../../src/cli/report-text.ts';
@@ -22,6 +22,7 @@ import {
   Tuning,
   verdictOf,
 } from '../../../src/tools/tune/tune.ts';
+import { inVirtualTime } from '../../harness/virtual-time.ts';
 
 /** Returns a measured load whose median is half of `millis`, and whose other percentiles equal `millis`. */
 function point(queueDepth: number, batch: number, throughput: number, millis: number): Point {
@@ -113,19 +114,29 @@ const refuse = (): never => {
   throw FULL;
 };
 
-/** Tunes a subject that answers at once. `changed` replaces parts of the subject. */
+/** Returns a function that makes a call. The calls are answered in their order, one in each millisecond. */
+function oneAtATime(): () => Promise<void> {
+  let last = Promise.resolve();
+  return () => {
+    last = last.then(() => setTimeout(1));
+    return last;
+  };
+}
+
+/** Tunes a made-up subject in virtual time. `changed` replaces parts of the subject. */
 function tuneMadeUp(changed: Partial<Tunable> = {}, options: Partial<TuneOptions> = {}): Promise<TuneReport> {
+  const call = oneAtATime();
   const subject: Tunable = {
     mode: 'made up',
     workload: 'typed',
     system: { ...UNOBSERVED, transport: 'none', directIo: null, writeMode: null, directory: null },
-    target: () => ({ caller: () => () => setImmediate(), acknowledged: () => {} }),
+    target: () => ({ caller: () => call, acknowledged: () => {} }),
     readBack: async () => null,
     close: async () => {},
     ...changed,
   };
   const signal = new AbortController().signal;
-  return new Tuning({
+  const all: TuneOptions = {
     subject,
     goal: null,
     blockSize: 256,
@@ -134,14 +145,16 @@ function tuneMadeUp(changed: Partial<Tunable> = {}, options: Partial<TuneOptions
     onProgress() {},
     onFailure() {},
     ...options,
-  }).run();
+  };
+  return inVirtualTime(() => new Tuning(all).run());
 }
 
 const measured = await tuneMadeUp();
 
 test('the reported figures come from fresh rounds at a fixed rate, which take over a third of the time', () => {
   const { choice, points, rounds, confirmedSeconds } = measured;
-  assert.ok(choice.rate! > 0 && confirmedSeconds > 1 / 3 && rounds.length > 1);
+  assert.deepEqual([choice.isKept, rounds.length], [true, 4]);
+  assert.ok(choice.rate! > 0 && confirmedSeconds > 1 / 3, `${choice.rate}/s for ${confirmedSeconds} s`);
   assert.ok(points.every(({ latencyMicros }) => latencyMicros !== choice.point.latencyMicros));
 });
 
@@ -151,8 +164,9 @@ test('a load that was fast only while it was being chosen is not confirmed', asy
   const reopen = async (): Promise<void> => {
     isSlow = true;
   };
+  const call = oneAtATime();
   const target: Tunable['target'] = () => ({
-    caller: () => () => (isSlow ? setTimeout(60) : setImmediate()),
+    caller: () => () => (isSlow ? setTimeout(60) : call()),
     acknowledged() {},
   });
   const report = await tuneMadeUp({ target, reopen }, { goal: parseGoal('p50<50ms') as Goal });
