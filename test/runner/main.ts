@@ -22,7 +22,7 @@ Without arguments, runs the quick tests. Named files run whatever their tier is.
   --only TEXT    of the parts that take turns, run those whose names contain TEXT
   --verbose      list each test, and show what it prints; for a single file, at once`;
 
-/** After this time, a file counts as hung. A file of the lowest priority may have to wait for all others. */
+/** A file counts as hung if it prints nothing for this long. A file of the lowest priority may have to wait for others. */
 const TIMEOUT_SECONDS = { usual: 1200, longOrComputing: 4200 };
 
 function refuse(why: string): never {

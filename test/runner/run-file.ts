@@ -24,7 +24,7 @@ export interface FileOptions {
   /** A command that runs Node.js, such as one that sets its priority. It may be empty. */
   readonly prefix: readonly string[];
   readonly variables: NodeJS.ProcessEnv;
-  /** After this time, the file counts as hung and is killed. Undefined for no limit. */
+  /** If the file prints nothing for this long, it counts as hung and is killed. Undefined for no limit. */
   readonly timeoutSeconds: number | undefined;
   /** Whether to print the file's output as it comes. */
   readonly isLive: boolean;
@@ -61,13 +61,14 @@ export async function runFile(file: string, options: FileOptions): Promise<FileR
   let hasHung = false;
   const giveUp = (): void => {
     hasHung = true;
-    printed += `\n✖ the file has not ended within ${timeoutSeconds} s, and was killed\n`;
+    printed += `\n✖ the file has printed nothing for ${timeoutSeconds} s, and was killed\n`;
     child.kill('SIGKILL');
     for (const pipe of pipes) pipe.destroy(); // a server that the test has left behind may hold them open
   };
   const timer = timeoutSeconds === undefined ? undefined : setTimeout(giveUp, 1000 * timeoutSeconds);
   for (const pipe of pipes)
     pipe.setEncoding('utf8').on('data', (text: string) => {
+      timer?.refresh();
       printed += text;
       if (isLive) process.stdout.write(text);
     });
