@@ -3,7 +3,8 @@
  * server, rolled back, and upgraded again. The key-value store and named logs
  * run on separate scribes and workers, and a typed machine runs on embedded nodes (embedded.ts).
  *
- * The previous version is built from the history of this repository.
+ * The previous version is built from the history of this repository. Each of the three rehearsals takes minutes, so a
+ * commit runs one of them.
  */
 
 import assert from 'node:assert/strict';
@@ -18,6 +19,7 @@ import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts
 import { until } from '../../../src/tools/cluster/until.ts';
 import { formatCluster } from '../../harness/formatted.ts';
 import { ROOT } from '../../harness/root.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { rehearseEmbedded } from './embedded.ts';
 import { type Caller, counter, type Library, Load, namedLogs, type Workload } from './loads.ts';
@@ -211,6 +213,7 @@ function buildPrevious(scratch: string): string {
   return root;
 }
 
+const TYPED_MACHINE = 'a typed machine';
 const hasHistory = spawnSync('git', ['cat-file', '-e', PREVIOUS], { cwd: ROOT }).status === 0;
 
 test('a rolling upgrade fails no call, loses none and repeats none', {
@@ -220,9 +223,10 @@ test('a rolling upgrade fails no call, loses none and repeats none', {
   const previousRoot = buildPrevious(scratch);
   const previous = await load(PREVIOUS, join(previousRoot, 'dist', 'src'));
   const current = await load('this version', join(ROOT, 'dist', 'src'));
-  for (const machine of Object.keys(MACHINES))
-    await context.test(`with ${machine}`, () => rehearse(machine, previous, current));
-  await context.test('with a typed machine', () =>
-    rehearseEmbedded(scratch, { previous: previousRoot, current: ROOT }),
-  );
+  for (const machine of rotation.shareOf([...Object.keys(MACHINES), TYPED_MACHINE]))
+    await context.test(`with ${machine}`, () =>
+      machine === TYPED_MACHINE
+        ? rehearseEmbedded(scratch, { previous: previousRoot, current: ROOT })
+        : rehearse(machine, previous, current),
+    );
 });
