@@ -47,7 +47,7 @@ async function stress(
     workloads: cluster.hasRecords ? [openPacedStore] : LOG_WORKLOADS,
     ...(cluster.hasRecords && { load: (context) => openRecords({ ...records, bytesPerScribe: 2 ** 30 }, context) }),
   });
-  assert.equal(verdict, 'valid', report);
+  assert.equal(verdict, 'valid', `${report}\n${JSON.stringify(stats)}`);
   assert.deepEqual(new Set(faults.map(({ name }) => name)), new Set(chosen));
   for (const what of figures) assert.ok(stats[what]! > 0, `${what}: ${JSON.stringify(stats)}`);
 }

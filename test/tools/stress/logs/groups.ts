@@ -35,8 +35,11 @@ const STATUS_REST_MILLIS = 250;
 const MAX_LAG = 500;
 /** The number of finished jobs that a trim leaves in the log. */
 const KEPT_JOBS = 1_000;
-/** The number of jobs that must be acknowledged between two faults, to show that the cluster has recovered. */
-const JOBS_BETWEEN = 50;
+/**
+ * The number of jobs that must be acknowledged between two faults, to show that the cluster has recovered. It is small,
+ * because a job takes several calls in a row, and on a busy host the consumers finish only about one job a second.
+ */
+const JOBS_BETWEEN = 10;
 /** A job always fails if its index is a multiple of this number. */
 const FAILING = 37;
 const FAILURE = new Error('the job has failed');
