@@ -8,6 +8,8 @@
 
 /** Long work is divided into this many shares, and each commit takes one. */
 export const SHARES = 16;
+/** The slow test files are divided into fewer shares, so each of them has its turn more often. */
+export const SLOW_SHARES = 4;
 
 export class Rotation {
   /** The first seed. It is the number that the first seven digits of the hash spell, so a short hash is enough. */
@@ -48,8 +50,13 @@ export class Rotation {
    * The share of the long test files that has its turn, from 0 to SHARES - 1. It is the first digit of the hash. The
    * last digits of the seed decide in `shareOf`, so a long file does not meet the same part whenever it has its turn.
    */
-  get shareOfFiles(): number {
+  get shareOfLongFiles(): number {
     return Math.floor(this.seed / 16 ** 6) % SHARES;
+  }
+
+  /** The share of the slow test files that has its turn, from 0 to SLOW_SHARES - 1. The second digit of the hash decides. */
+  get shareOfSlowFiles(): number {
+    return Math.floor(this.seed / 16 ** 5) % SLOW_SHARES;
   }
 }
 

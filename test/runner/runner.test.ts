@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { Rotation, SHARES } from '../harness/rotation.ts';
+import { Rotation, SHARES, SLOW_SHARES } from '../harness/rotation.ts';
 import { summarize } from './report.ts';
 import type { FileResult } from './run-file.ts';
 import { ALL_FILES, filesFor, isNamed, NAMES, tierOf } from './tiers.ts';
@@ -18,10 +18,13 @@ test('every name in the tiers is a test file, or a folder that has one', () => {
   );
 });
 
-test('every long file is in exactly one share, and every other file is in all of them', () => {
-  const runs = numbersBelow(SHARES).map((share) => filesFor(rotations.find((it) => it.shareOfFiles === share)!));
+test('a long file runs for one commit of 16, a slow file for one of 4, and every other file for all', () => {
+  // The first two digits of a hash choose the files.
+  const prefixes = numbersBelow(256).map((digits) => digits.toString(16).padStart(2, '0'));
+  const runs = prefixes.map((prefix) => new Set(filesFor(new Rotation(`${prefix}00000`))));
+  const commitsPerTurn = { quick: 1, regular: 1, slow: SLOW_SHARES, long: SHARES };
   for (const file of ALL_FILES)
-    assert.equal(runs.filter((files) => files.includes(file)).length, tierOf(file) === 'long' ? 1 : SHARES, file);
+    assert.equal(runs.filter((files) => files.has(file)).length, runs.length / commitsPerTurn[tierOf(file)], file);
 });
 
 test('a commit takes at least one part of a list, and no more than its share', () => {
@@ -32,10 +35,12 @@ test('a commit takes at least one part of a list, and no more than its share', (
     }
 });
 
-test('every part gets its turn, also among the commits that have one share of the long files', () => {
-  const ofOneShare = rotations.filter(({ shareOfFiles }) => shareOfFiles === 0);
-  for (const length of [2, 4, 13, 172])
-    assert.equal(new Set(ofOneShare.flatMap((rotation) => rotation.shareOf(numbersBelow(length)))).size, length);
+test('every part gets its turn, also among the commits that have one share of the slow or long files', () => {
+  for (const share of ['shareOfSlowFiles', 'shareOfLongFiles'] as const) {
+    const ofOneShare = rotations.filter((rotation) => rotation[share] === 0);
+    for (const length of [2, 4, 13, 172])
+      assert.equal(new Set(ofOneShare.flatMap((rotation) => rotation.shareOf(numbersBelow(length)))).size, length);
+  }
 });
 
 test('a short hash chooses the same seeds as the whole hash, and another commit chooses other seeds', () => {

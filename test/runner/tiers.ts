@@ -4,16 +4,18 @@
  *
  * - `quick` files run in `npm test`. They need neither root nor tools, and no real timer decides their result.
  *   The exception is e2e/lost-leader, which has a real cluster.
- * - `regular` files, which match no name below, run in every `.ci/run`. A file with several long parts stays regular,
- *   and lets its parts take turns (see `shareOf` in harness/rotation.ts).
- * - `long` files take turns. Each `.ci/run` has the share that its commit's hash chooses.
+ * - `regular` files, which match no name below, run in every `.ci/run`.
+ * - `slow` and `long` files take turns. Each `.ci/run` has the share of each tier that its commit's hash chooses. A slow
+ *   file runs for one commit of 4, and a long file for one of 16.
+ *
+ * In any tier, the long parts of one file can take turns too (see `shareOf` in harness/rotation.ts).
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../harness/root.ts';
-import { type Rotation, SHARES } from '../harness/rotation.ts';
+import { type Rotation, SHARES, SLOW_SHARES } from '../harness/rotation.ts';
 
-type Tier = 'quick' | 'regular' | 'long';
+type Tier = 'quick' | 'regular' | 'slow' | 'long';
 
 const WORKSPACE_TESTS = 'packages/redis/test';
 const filesIn = (folder: string): string[] => readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' });
@@ -156,14 +158,74 @@ const NOT_QUICK = [
   'apps/typed/values/large-model',
   'base/addon/memory-holder',
   'core/hostile',
-  'tools/bench/cost',
   'tools/bench/etcd',
   'tools/bench/redis-load',
   'tools/bench/run-report',
 ];
 
-/** Each long file (not a folder), and about how many seconds of processor time it takes. The times serve only to balance the shares. */
-const LONG: Readonly<Record<string, number>> = {
+/** Files (not folders), and about how many seconds of processor time each takes. The times serve only to balance the shares. */
+type TimedFiles = Readonly<Record<string, number>>;
+
+/**
+ * The files that take about 20 s or more. The simulators, the C++ tests, the power cuts and the failover take that long
+ * too, but stay regular, because they check that nothing acknowledged is lost.
+ */
+const SLOW: TimedFiles = {
+  // The tools, and the commands that they run.
+  'tools/stress/every-fault': 200,
+  'tools/stress/stress': 105,
+  'tools/stress/mutants': 20,
+  'tools/bench/cost': 40,
+  'tools/machine/machine': 25,
+  'cli/bench': 65,
+  'cli/by-peers': 55,
+  'cli/dev': 45,
+  'cli/interrupted': 20,
+  'cli/log': 25,
+  'cli/tune': 35,
+  // The code of the manual and of the docstrings, and the installed packages.
+  'manual/shell/scripts': 150,
+  'e2e/fleet/fleet': 200,
+  'e2e/hosts/snippets': 20,
+  'e2e/replicated-log': 150,
+  'docstrings/cluster': 60,
+  'e2e/install': 75,
+  'packages/redis/test/e2e/install': 35,
+  // Clusters of processes.
+  'e2e/archive/failing-store': 20,
+  'e2e/archiving': 35,
+  'e2e/certificates': 35,
+  'e2e/check': 40,
+  'e2e/cold-logs': 80,
+  'e2e/damaged-directories': 30,
+  'e2e/disks': 20,
+  'e2e/named-logs': 25,
+  'e2e/out-of-line-values': 35,
+  'e2e/services': 25,
+  'e2e/unruly-machine': 20,
+  'e2e/upgrade-code': 30,
+  'full-disk/named-logs': 40,
+  'packages/redis/test/e2e/kills': 40,
+  'packages/redis/test/e2e/stops': 25,
+  'shortage/shortage': 50,
+  // Clusters of embedded nodes.
+  'apps/testing/faults': 25,
+  'apps/typed/settings/cluster': 25,
+  'embed/changing-secret': 30,
+  'embed/machine-source': 20,
+  'embed/moves': 30,
+  'embed/node/machines': 60,
+  'embed/node/planned-restart': 30,
+  'embed/node/rollout': 35,
+  'embed/node/settings': 20,
+  'embed/node/shard-faults': 30,
+  'embed/node/shard-rollback': 20,
+  // Further builds of the addon.
+  'native/fuzz': 55,
+  'native/sanitizers': 60,
+};
+
+const LONG: TimedFiles = {
   // Other versions of this package, of Node.js and of its tools.
   'e2e/upgrade/upgrade': 400,
   'e2e/node-upgrade': 60,
@@ -199,7 +261,7 @@ const LONG: Readonly<Record<string, number>> = {
   'sim/reach': 130,
 };
 
-/** The regular files that take longest start first, after the long files, so that none of them runs alone in the end. */
+/** The other files that take longest start first, after the long files, so that none of them runs alone in the end. */
 const START_ORDER = [
   'sim/system/search',
   'sim/search',
@@ -224,17 +286,20 @@ export const isNamed = (name: string, file: string): boolean =>
 
 const isAmong = (names: readonly string[], file: string): boolean => names.some((name) => isNamed(name, file));
 
-const LONG_FILES = Object.keys(LONG).map((name) => `${name}.test.ts`);
+const filesOf = (timed: TimedFiles): string[] => Object.keys(timed).map((name) => `${name}.test.ts`);
+const SLOW_FILES = filesOf(SLOW);
+const LONG_FILES = filesOf(LONG);
 
 export function tierOf(file: string): Tier {
   if (LONG_FILES.includes(file)) return 'long';
+  if (SLOW_FILES.includes(file)) return 'slow';
   return isAmong(QUICK, file) && !isAmong(NOT_QUICK, file) ? 'quick' : 'regular';
 }
 
-/** Deals the long files into shares of about equal time: the longest first, each to the share that has the least. */
-function dealLongFiles(): string[][] {
-  const shares = Array.from({ length: SHARES }, () => ({ files: [] as string[], seconds: 0 }));
-  for (const [name, seconds] of Object.entries(LONG).sort(([, left], [, right]) => right - left)) {
+/** Deals files into `count` shares of about equal time: the longest first, each to the share that has the least. */
+function deal(timed: TimedFiles, count: number): string[][] {
+  const shares = Array.from({ length: count }, () => ({ files: [] as string[], seconds: 0 }));
+  for (const [name, seconds] of Object.entries(timed).sort(([, left], [, right]) => right - left)) {
     const least = shares.reduce((found, share) => (share.seconds < found.seconds ? share : found));
     least.files.push(`${name}.test.ts`);
     least.seconds += seconds;
@@ -243,9 +308,9 @@ function dealLongFiles(): string[][] {
 }
 
 /** Returns the files that `.ci/run` runs for a commit. */
-export function filesFor({ shareOfFiles }: Rotation): string[] {
-  const share = dealLongFiles()[shareOfFiles]!;
-  return ALL_FILES.filter((file) => tierOf(file) !== 'long' || share.includes(file));
+export function filesFor({ shareOfSlowFiles, shareOfLongFiles }: Rotation): string[] {
+  const inTurn = [...deal(SLOW, SLOW_SHARES)[shareOfSlowFiles]!, ...deal(LONG, SHARES)[shareOfLongFiles]!];
+  return ALL_FILES.filter((file) => ['quick', 'regular'].includes(tierOf(file)) || inTurn.includes(file));
 }
 
 /** Files with lower numbers start first. A file that START_ORDER does not name gets the highest number. */
@@ -274,6 +339,7 @@ export const usesRegistry = (file: string): boolean => isAmong(USING_THE_REGISTR
 export const NAMES = [
   QUICK,
   NOT_QUICK,
+  SLOW_FILES,
   LONG_FILES,
   START_ORDER,
   IN_VIRTUAL_TIME,

@@ -1,11 +1,13 @@
 /**
  * Checks that the simulator catches each mutant of the core, by the expected invariant and within `MAX_SEEDS` seeds.
+ * The seeds are fixed, so the result changes only with the core. The mutants therefore take turns.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ROOT } from '../../harness/root.ts';
+import { rotation } from '../../harness/rotation.ts';
 import { realCores } from '../cores.ts';
 import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
@@ -28,7 +30,7 @@ function* seedsFor(mutant: string): Generator<number> {
 }
 
 describe('mutants', () => {
-  for (const mutant of EVERY_MUTANT) {
+  for (const mutant of rotation.shareOf(EVERY_MUTANT, ({ name }) => name)) {
     test(`${mutant.rule}: ${mutant.caughtBy} catches the mutant "${mutant.name}"`, async (context) => {
       const cores = await loadPatched(withoutAssertions(mutant.patches));
       const run = mutant.run ?? runSeed;
