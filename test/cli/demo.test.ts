@@ -2,14 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 
 test('demo loses no write when it kills the leader, and removes its cluster', { timeout: 120_000 }, async () => {
-  const left = (): string[] => readdirSync(tmpdir()).filter((name) => /^scriptorium-\w{6}$/.test(name));
-  const before = left();
+  // The commands of other test files make directories with the same kind of name in the host's temporary directory.
+  const parent = temporaryDirectory();
+  Object.assign(process.env, { TMPDIR: parent });
   const { code, stdout, stderr } = await scriptorium(
     'demo',
     '--seconds',
@@ -26,7 +27,7 @@ test('demo loses no write when it kills the leader, and removes its cluster', { 
   const [, killed, leads] = /leader (\S+) killed, (\S+) leads/.exec(stdout)!;
   assert.notEqual(leads, killed);
   assert.deepEqual(
-    left().filter((name) => !before.includes(name)),
+    readdirSync(parent).filter((name) => /^scriptorium-\w{6}$/.test(name)),
     [],
   );
 });
