@@ -2,14 +2,17 @@
 import assert from 'node:assert/strict';
 import { totalmem } from 'node:os';
 import { test } from 'node:test';
+import { getHeapStatistics } from 'node:v8';
+import { FULL_SHARE } from '../../../src/core/limits.ts';
 import { isFull } from '../../../src/net/status/memory-full.ts';
 import type { Program } from '../../../src/node/machine/code.ts';
-import { collectGarbage } from '../../../src/node/machine/memory/collect-garbage.ts';
+import { collectGarbage, collectInThread } from '../../../src/node/machine/memory/collect-garbage.ts';
 import { oldGenerationBytes } from '../../../src/node/machine/memory/heap-limit.ts';
 import { MemoryGauge } from '../../../src/node/machine/memory/memory-gauge.ts';
 import { MemoryMeter } from '../../../src/node/machine/memory/memory-meter.ts';
 import { limitBytes, ProcessNeed, residentBytes } from '../../../src/node/machine/memory/process-memory.ts';
 
+const MEBIBYTE = 2 ** 20;
 const GIBIBYTE = 2 ** 30;
 
 const limitWith = (own: string, files: Readonly<Record<string, string>>): number =>
@@ -92,6 +95,51 @@ test('M15: the heap that a restored state will need counts before the state is d
   deferredBytes = 0;
   meter.collect();
   assert.ok(gauge.now!.share < 0.4);
+});
+
+test('objects that have died since the last collection of V8 do not fill the heap, but live objects do', () => {
+  const gauge = new MemoryGauge();
+  let forced = 0;
+  const meter = new MemoryMeter(gauge, {
+    residentBytes: () => 0,
+    now: () => 0,
+    limitBytes: () => 100 * GIBIBYTE,
+    collectGarbage: () => {
+      forced += 1;
+      collectGarbage();
+    },
+  });
+  // The deferred bytes stand for a large state, so that 32 MiB of further objects fill the heap.
+  collectInThread();
+  const deferredBytes = FULL_SHARE * meter.heapBytes - getHeapStatistics().used_heap_size - 16 * MEBIBYTE;
+  meter.measureDeferredBytes = () => deferredBytes;
+  const objects: number[][] = [];
+  const growAndLetV8Collect = (): void => {
+    for (let count = 0; count < 32; count++) objects.push(new Array(MEBIBYTE / 8).fill(0.5));
+    collectInThread();
+  };
+  const work = (): void => {
+    for (let tasks = 0; tasks < 1000; tasks++) {
+      meter.worked();
+      assert.ok(objects.length > 0 || !isFull(gauge.now));
+    }
+  };
+
+  growAndLetV8Collect();
+  objects.length = 0;
+  work();
+  assert.equal(forced, 1);
+
+  growAndLetV8Collect();
+  work();
+  assert.ok(isFull(gauge.now));
+  assert.equal(forced, 2);
+
+  // A heap that is known to be full needs no further proof.
+  growAndLetV8Collect();
+  work();
+  assert.ok(isFull(gauge.now));
+  assert.equal(forced, 2);
 });
 
 test('a single small command that fills the quota is noticed before the next command', () => {

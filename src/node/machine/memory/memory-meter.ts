@@ -17,9 +17,12 @@
  *
  * The size of the heap is meaningful only right after a garbage collection. The state machine's thread does not run its
  * event loop, so it gets no events about collections. Instead, the meter polls the GC profile (V8's `GCProfiler`).
+ *
+ * V8 does most of a collection while the state machine runs, and keeps the objects that die meanwhile. On a busy host, they
+ * can add half of the state's size. So the meter forces a collection of its own before it reports that a limit is full.
  */
 
-import { GCProfiler, getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { GCProfiler, type GCProfilerResult, getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { getEnvironmentData } from 'node:worker_threads';
 import type { BoundUse } from '../../../base/alarms/bounds.ts';
 import { systemClock } from '../../../base/clock.ts';
@@ -162,7 +165,7 @@ export class MemoryMeter {
     this.#watchProcess();
   }
 
-  /** Updates the heap's share from the latest full collection. Forces a collection if the heap is nearly full. */
+  /** Updates the heap's share from the latest full collection. Forces a collection if the heap may have become full. */
   #sample(): void {
     const { objects, pages, outside } = readNow();
     const dueBytes = Math.max(NEARLY_ALL * this.heapBytes, this.#collectedAt + 2 * STEP * this.heapBytes);
@@ -182,18 +185,28 @@ export class MemoryMeter {
     if (++this.#samples < MAX_SAMPLES && Math.abs(usedBytes - this.#usedBytes) < stepBytes) return;
     this.#samples = 0;
     this.#usedBytes = usedBytes;
-    const { statistics } = this.#profiler.stop();
-    this.#profiler = startProfiler();
-    const last = statistics.findLast(({ gcType }) => gcType === 'MarkSweepCompact')?.afterGC;
+    const last = this.#restartProfiler().findLast(({ gcType }) => gcType === 'MarkSweepCompact')?.afterGC;
     if (last === undefined) return;
     const { usedHeapSize, totalHeapSize } = last.heapStatistics;
     const young = last.heapSpaceStatistics.find(({ spaceName }) => spaceName === YOUNG_SPACE);
     const youngRoom = young === undefined ? 0 : young.spaceSize - young.spaceUsedSize;
+    const wasFull = this.#heapShare >= FULL_SHARE;
     this.#noteHeap(usedHeapSize, totalHeapSize - youngRoom);
+    if (!wasFull && this.#heapShare >= FULL_SHARE) {
+      this.collect();
+      return;
+    }
     // Buffers are freed some time after a collection, so only a forced collection may find the quota full.
     const ownBytes = usedHeapSize + outside + this.#deferredBytes - this.#baseBytes;
     if (ownBytes < Math.max(this.#ownBytes, FULL_SHARE * (this.quotaBytes ?? 0))) this.#ownBytes = ownBytes;
     this.#show();
+  }
+
+  /** Returns the collections since the last call. */
+  #restartProfiler(): GCProfilerResult['statistics'] {
+    const { statistics } = this.#profiler.stop();
+    this.#profiler = startProfiler();
+    return statistics;
   }
 
   /**
@@ -212,6 +225,8 @@ export class MemoryMeter {
     this.#gauge.isCollecting = true;
     this.#system.collectGarbage();
     this.#gauge.isCollecting = false;
+    // The profile has this collection too. Its sizes differ a little from those below, and must not force another one.
+    this.#restartProfiler();
     const { objects, pages, outside } = readNow();
     this.#noteHeap(objects, pages - youngRoomNow());
     this.#ownBytes = objects + outside + this.#deferredBytes - this.#baseBytes;
@@ -281,8 +296,13 @@ export class MemoryMeter {
     this.#heapUse = { share: (objects + pages) / 2 / this.heapBytes, limitBytes: this.heapBytes };
   }
 
+  /** The used share of the heap, including the deferred bytes. */
+  get #heapShare(): number {
+    return this.#heapUse.share + this.#deferredBytes / this.heapBytes;
+  }
+
   #show(): void {
-    const heapUse = { ...this.#heapUse, share: this.#heapUse.share + this.#deferredBytes / this.heapBytes };
+    const heapUse = { ...this.#heapUse, share: this.#heapShare };
     const use = heapUse.share > this.#processUse.share ? heapUse : this.#processUse;
     const { quotaBytes } = this;
     // A shard shows its own quota, unless another limit is nearer and is reached.
