@@ -167,8 +167,8 @@ const NOT_QUICK = [
 type TimedFiles = Readonly<Record<string, number>>;
 
 /**
- * The files that take about 20 s or more. The simulators, the C++ tests, the power cuts and the failover take that long
- * too, but stay regular, because they check that nothing acknowledged is lost.
+ * The files that take about 20 s or more. The simulators, the plain C++ tests, the power cuts and the failover take that
+ * long too, but stay regular, because they check that nothing acknowledged is lost.
  */
 const SLOW: TimedFiles = {
   // The tools, and the commands that they run.

@@ -37,7 +37,7 @@ const MAX_LAG = 500;
 const KEPT_JOBS = 1_000;
 /**
  * The number of jobs that must be acknowledged between two faults, to show that the cluster has recovered. It is small,
- * because a job takes several calls in a row, and on a busy host the consumers finish only about one job a second.
+ * because a job takes several calls in a row, and on a busy host the consumers finish only about two jobs a second.
  */
 const JOBS_BETWEEN = 10;
 /** A job always fails if its index is a multiple of this number. */
