@@ -19,7 +19,7 @@
  * event loop, so it gets no events about collections. Instead, the meter polls the GC profile (V8's `GCProfiler`).
  *
  * V8 does most of a collection while the state machine runs, and keeps the objects that die meanwhile. On a busy host, they
- * can add half of the state's size. So the meter forces a collection of its own before it reports that a limit is full.
+ * can add half of the state's size. So the meter forces a collection of its own before it reports that the heap is full.
  */
 
 import { GCProfiler, type GCProfilerResult, getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
