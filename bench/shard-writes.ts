@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- shard-writes [MEBIBYTES] [CASE]` measures how many bytes a scribe writes to its disk for one byte of
  * a large record. Shards mix their records in the journal's segments. If the records then expire at different times,
- * compaction may write the survivors a second time (decision 0166).
+ * compaction may write the survivors a second time.
  *
  * One scribe and the workers run in this process, on the system's temporary folder. The bytes are those that the kernel
  * counts for the process. Beside the log and the copies, they include small files, and the zeros with which an idle

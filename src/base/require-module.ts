@@ -1,7 +1,7 @@
 /**
  * Loads modules of this package with `require`. Most of a node's start is the loading of modules, and under Node.js 20
  * and 22, `import` makes four trips through the thread pool for each file. `require` reads the file at once, and loads
- * the same modules with about a quarter less processor time (decision 0160).
+ * the same modules with about a quarter less processor time.
  */
 
 /**

@@ -3,7 +3,8 @@
  * application, so a burst of connections can use them up for a moment. No shortage may be final (S28): work that nobody
  * waits for is retried until the shortage has passed, and a request fails by itself, with RESOURCE_EXHAUSTED.
  *
- * This file recognizes a shortage, retries work, and protects `import()`. Decision 0140 lists the calls that can fail.
+ * This file recognizes a shortage, retries work, and protects `import()`. docs/internals/process.md lists the calls
+ * that can fail.
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -2,7 +2,7 @@
  * Carries bytes from one thread to another. The usual way is to allocate an `ArrayBuffer` and to transfer it in a
  * message. That copies nothing, but both threads must register the buffer with their garbage collectors, which costs far
  * more than copying a few kilobytes. So small payloads travel in memory that the two threads share, and the message only
- * says where they are (decision 0159).
+ * says where they are.
  *
  * One thread writes, and one thread reads. The reader copies each payload out of the shared memory, so nothing that it
  * keeps can change later. The writer begins at the front again whenever the reader has taken everything. If the shared

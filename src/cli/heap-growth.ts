@@ -11,7 +11,7 @@ const GROWTH_PERCENT = 300;
  *
  * V8 starts a full collection when the heap has grown by a certain allowance. New buffers use up that allowance, but
  * V8 computes the allowance from the size of the JavaScript objects alone. A worker has few objects and many buffers,
- * so by default it would collect after every 8 MiB of log entries (decision 0058). The flag `--heap-growing-percent`
+ * so by default it would collect after every 8 MiB of log entries. The flag `--heap-growing-percent`
  * raises the allowance, although V8 still limits it to half of the room that is left below the heap's limit.
  *
  * The flag affects the whole process. Therefore only the command line sets it, and never the library.

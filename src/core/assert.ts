@@ -5,7 +5,7 @@
  * After a failed assertion, the state in memory cannot be trusted, so the server must stop. Throwing is not enough,
  * because a `catch` further up could treat the error as the failure of a single request and carry on. So each running
  * server registers a handler that keeps the server from sending anything more. `assert` calls these handlers before it
- * throws. See decision 0132.
+ * throws. CONTRIBUTING.md says what follows in each kind of thread.
  */
 
 type FailureHandler = (error: Error) => void;

@@ -30,7 +30,10 @@ export const MAX_PEERS = 64;
 /** Maximum length of a scribe or worker id. Allowed characters: letters, digits, `.`, `_` and `-`. */
 export const MAX_ID_LENGTH = 64;
 
-/** A message is ignored if its term is more than this far above the local term (P26). See decision 0034. */
+/**
+ * A message is ignored if its term is more than this far above the local term (P26). Otherwise one faulty message could
+ * use up all terms. docs/internals/protocol.md has the two exceptions.
+ */
 export const MAX_TERM_JUMP = 2 ** 32;
 
 /** Upper limit on the election timeout, in milliseconds. Any leader that is silent for this long may be replaced. */

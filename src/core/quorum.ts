@@ -1,7 +1,7 @@
 /**
  * Quorum arithmetic for the consensus core. A *commit quorum* of scribes makes an entry permanent, and a *vote quorum*
  * elects a leader. Both are majorities by default. Every vote quorum must share a scribe with every commit quorum and
- * with every other vote quorum (decision 0014). In a joint configuration, a decision needs a quorum of the old voters
+ * with every other vote quorum. In a joint configuration, a decision needs a quorum of the old voters
  * and a quorum of the new voters (Raft §6). Each scribe counts once, by storage uuid (R26).
  */
 import type { Configuration, Quorums, ScribeMember, StorageUuid, Voters } from './types.ts';

@@ -2,7 +2,7 @@
  * The entry point of the node's thread. An embedded node runs its scribe and its worker in this thread, so that a busy
  * application delays neither. node-thread.ts starts this thread, and thread.ts does its work.
  *
- * Most of a start is the loading of modules, so three threads load at the same time (decision 0160). The application's
+ * Most of a start is the loading of modules, so three threads load at the same time. The application's
  * thread starts this thread before it bundles the state machine. This file imports little, and starts the state
  * machine's thread before it loads the rest.
  */

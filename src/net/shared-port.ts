@@ -1,6 +1,6 @@
 /**
- * Lets the scribe and the worker of a node share one port (decision 0112), together with the scribes and workers of its
- * other shards (decision 0162). The first bytes of a connection say which server the dialler wants (first-bytes.ts),
+ * Lets the scribe and the worker of a node share one port, together with the scribes and workers of its
+ * other shards. The first bytes of a connection say which server the dialler wants (first-bytes.ts),
  * and the socket is passed to that server. Nothing is authenticated here: the chosen server performs the handshake, with
  * its own certificate and its own limits. The handshake checks the shard again, so false first bytes achieve nothing.
  *

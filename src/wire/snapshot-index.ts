@@ -1,5 +1,5 @@
 /**
- * The index of a snapshot that is stored in chunks (decision 0155).
+ * The index of a snapshot that is stored in chunks.
  *
  * A snapshot is a sequence of pieces (snapshot-format.ts), and most pieces of a large state are the same as in the
  * previous snapshot. To store them only once, a worker packs new pieces into *chunks*. A chunk is an immutable blob of

@@ -1,4 +1,4 @@
-/** Checks that the entry points load no large part of the package that most programs never use (decision 0160). */
+/** Checks that the entry points load no large part of the package that most programs never use. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';

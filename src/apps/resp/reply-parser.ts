@@ -1,6 +1,6 @@
 /**
  * Parses what a Redis server sends, with the library redis-parser. That library trusts the lengths that the input
- * declares, so it must never get input from clients. Use request-parser.ts for such input (decision 0073).
+ * declares, so it must never get input from clients. Use request-parser.ts for such input.
  */
 import RedisParser from 'redis-parser';
 

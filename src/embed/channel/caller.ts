@@ -3,10 +3,10 @@
  * runs in the application's thread; the other end is ../callee.ts.
  *
  * The node's thread does everything else: it numbers each call in the client session, retries it after a failover, and
- * enforces its deadline. A busy application therefore cannot delay any of these tasks (decision 0114).
+ * enforces its deadline. A busy application therefore cannot delay any of these tasks.
  *
  * Waking the node's thread is expensive, so the calls of one tick share a frame. But the first write of a tick leaves at
- * once. Most ticks have only one write, which has been gathered already, and then waits for nothing (decision 0159).
+ * once. Most ticks have only one write, which has been gathered already, and then waits for nothing.
  *
  * Each shard of a named machine has a caller of its own, whose other end is the shard's thread. That thread starts later
  * than the application's first calls, and may be replaced. So a caller can be disconnected, and its calls then wait here.

@@ -1,7 +1,7 @@
 /**
  * Batching on the caller's side: items that are submitted in one tick of the event loop, with equal options, are sent
  * together. An item can be a command, a read, or one operation of an application such as the named logs. All of them go
- * through this class, so that only this file decides when a batch ends (decision 0058). No timer is involved, so
+ * through this class, so that only this file decides when a batch ends. No timer is involved, so
  * batching adds no waiting time.
  */
 import { systemClock } from '../../base/clock.ts';

@@ -1,6 +1,6 @@
 /**
  * Stores a snapshot that is given piece by piece, and writes only the pieces that the scribes do not have yet. The
- * writer chooses between two ways to store a snapshot, which readers cannot tell apart (decision 0155):
+ * writer chooses between two ways to store a snapshot, which readers cannot tell apart:
  * - In chunks, which later snapshots share (chunk-writer.ts).
  * - As one blob. That is the way for a small state, for which chunks would only cost files and fsyncs.
  */

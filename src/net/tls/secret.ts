@@ -5,7 +5,7 @@
  * While the secret is being changed, a process has a new and a previous secret, and trusts both authorities. It shows a
  * certificate from the new authority, together with a cross-certificate in which the previous authority vouches for the
  * new authority. So peers with either secret accept the process, and a change needs only two rounds of restarts: one
- * that adds the new secret, and one that drops the previous secret (decision 0137).
+ * that adds the new secret, and one that drops the previous secret.
  */
 import { readFile } from 'node:fs/promises';
 import { isUint8Array } from 'node:util/types';

@@ -551,7 +551,7 @@ const REDIAL_MILLIS = 1_000;
 
 /**
  * Handles a leader whose own address the client cannot reach, for example from behind a load balancer or a forwarded
- * port. The client then asks the worker that it can reach to relay its requests to the leader (decision 0070).
+ * port. The client then asks the worker that it can reach to relay its requests to the leader.
  */
 class RelayFallback {
   /** The address of a leader that a worker has named, but that did not answer; null if there is none. */

@@ -288,7 +288,7 @@ const keep = (resolve: Resolve): void => {
 
 /**
  * Commands that were proposed one by one, in one tick and with equal options. They travel as one call, with one number,
- * one deadline and one answer, so that each costs only its promise and its result (decision 0058).
+ * one deadline and one answer, so that each costs only its promise and its result.
  */
 class SharedCall implements Recipient {
   readonly commands: EncodedCommands;

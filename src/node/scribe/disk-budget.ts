@@ -8,7 +8,7 @@
  * (retention/log-start.ts). Shards must not count on the same free bytes. So each shard has its own reserve file, and
  * declares what it needs for its next snapshot. The other shards do not see those bytes as free.
  *
- * While space is plentiful, the budget also lets the idle journal prepare segments in advance (decision 0161).
+ * While space is plentiful, the budget also lets the idle journal prepare segments in advance.
  */
 
 import type { Clock } from '../../base/clock.ts';

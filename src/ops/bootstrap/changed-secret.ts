@@ -1,5 +1,5 @@
 /**
- * Keeps the stored code usable when a scribe starts with another secret than before (decision 0137).
+ * Keeps the stored code usable when a scribe starts with another secret than before.
  *
  * Workers run only bundles that were signed under a secret that they have. But a bundle is needed long after it was
  * signed: to replay the log from before a deploy, to roll a migration back, or to repair the archive. A cluster that is

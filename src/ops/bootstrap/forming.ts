@@ -14,8 +14,7 @@
  * c. So all peers were blank just before the first promise.
  *
  * If some peer is already formatted, or a voter of a cluster calls, no new cluster is formed, and the scribe joins that
- * cluster.
- * See docs/decisions/0068-forming-by-peers-and-a-secret.md.
+ * cluster. docs/internals/members.md says why simpler rules fail.
  *
  * This file only decides the next step, and does no I/O. src/embed/by-peers.ts drives the other files of the folder:
  * - volume.ts carries out the steps on a scribe's directory.

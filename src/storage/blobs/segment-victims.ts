@@ -5,7 +5,7 @@
  * With one shard, the values in a segment usually expire together. A partly live segment is then rare, and is worth
  * compacting early. With several shards, every segment mixes values that expire at different times. Early compaction
  * would then write most values a second time. So shared segments wait until little in them is live, for as long as the
- * disk has room to spare (decision 0166).
+ * disk has room to spare.
  */
 
 /** What all shards together have in one kept segment. */

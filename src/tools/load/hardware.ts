@@ -117,7 +117,7 @@ export function lastOfQuorum(
   return known.sort((left, right) => left.cost - right.cost)[commitQuorum - 1] ?? null;
 }
 
-/** Returns a notice if every commit needed a scribe with fresh segments, which are slower to write (decision 0161). */
+/** Returns a notice if every commit needed a scribe with fresh segments, which are slower to write. */
 export function freshSegmentsOf({ scribes, commitQuorum }: Hardware): string[] {
   const fresh = scribes.filter(({ hasFreshSegments }) => hasFreshSegments === true).length;
   if (fresh === 0 || scribes.length - fresh >= commitQuorum) return [];

@@ -193,7 +193,7 @@ export function encodeCodeUpgradeBatch(place: BatchPlace, codeUpgrade: CodeUpgra
  * Encodes a replay note, with which other workers check their own results against the leader's (replay-note.ts).
  *
  * A busy log gets a note every second. With a spread in place of `Object.assign`, Node.js 20 would give these batches ever
- * new hidden classes, and V8 would discard the optimized code of the functions that handle batches (decision 0058).
+ * new hidden classes, and V8 would discard the optimized code of the functions that handle batches.
  */
 export function encodeNoteBatch(place: BatchPlace, note: ReplayNote): Batch {
   const section = encodeNoteSection(note);

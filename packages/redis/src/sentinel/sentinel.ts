@@ -2,7 +2,7 @@
  * Lets a worker act as a Redis Sentinel, so that Sentinel-aware clients find the leader's Redis port. Unlike a real
  * Sentinel, it never initiates a failover, and only reports the result of the cluster's election. This file tracks the
  * leader, other-sentinels.ts tracks the other workers' Sentinel ports, and connection.ts speaks the protocol. See
- * docs/decisions/0073-redis-clients.md.
+ * docs/internals/redis-engine.md.
  */
 
 import { EventEmitter, once } from 'node:events';

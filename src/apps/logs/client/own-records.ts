@@ -15,7 +15,7 @@ import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../format/records.
 
 /**
  * A batch ends when it has this many records, or PAGE_BYTES. Each minor garbage collection has to move the objects of
- * the batch that is in use, so larger batches of small records are slower (decision 0157).
+ * the batch that is in use, so larger batches of small records are slower.
  */
 const BATCH_RECORDS = 512;
 

@@ -220,7 +220,7 @@ export const recordCountOf = (page: Page): number => (page instanceof LazyPage ?
 
 /**
  * A page that decodes its records when they are first used. If the pages that are fetched ahead had an object for each
- * record, V8 would have to move all those objects in its collections (decision 0157). An object literal with a getter
+ * record, V8 would have to move all those objects in its collections. An object literal with a getter
  * would not do: V8 puts such a getter into the old generation, where it keeps the records alive until a full collection.
  */
 class LazyPage implements Page {

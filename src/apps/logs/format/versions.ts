@@ -5,8 +5,8 @@
  *
  * - Version 6 is that of release 0.3.0, and the oldest that can be replayed. Version 5 of the typed runtime contains it.
  * - Version 7 lets readers hold their logs, counts ids from the time of the first change, and fits the producers of
- *   streams into the memory (decision 0181). It has snapshots and imports, and refuses a trim beyond the end of a log
- *   (decision 0186). Version 6 of the typed runtime contains it.
+ *   streams into the memory. It has snapshots and imports, and refuses a trim beyond the end of a log.
+ *   Version 6 of the typed runtime contains it.
  */
 
 export const LOGS_VERSION = 7;

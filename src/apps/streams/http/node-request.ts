@@ -1,7 +1,7 @@
 /**
  * Adapts one `node:http` request and its response to the interfaces in listener.ts, through which a worker's HTTP port
  * (port.ts) handles requests. The port does not use the Fetch API's `Request` and `Response`, because converting to
- * them costs more than all the other work of an append (decision 0130).
+ * them costs more than all the other work of an append.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

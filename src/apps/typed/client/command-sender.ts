@@ -227,7 +227,7 @@ export class CommandSender {
       const command = encodeCalls(TYPED_COMMAND.calls, calls, code);
       const applied = this.#service.propose(command, options);
       // An entry that is not full has waited for more calls already. A full entry waits for the entries that follow it,
-      // because a batch for each entry costs more than it gains (decision 0159).
+      // because a batch for each entry costs more than it gains.
       if (calls.length < MAX_BATCH_CALLS) this.#service.flushCommands?.();
       const { result } = await applied;
       const outcomes = decodeOutcomes(result, calls.length);

@@ -2,7 +2,7 @@
  * Receives large WebSocket messages into pooled memory.
  *
  * A large message arrives in many reads. The library `ws` joins them in a new buffer for each message. That costs a
- * copy and fresh memory pages, and V8 answers so much new memory with full garbage collections (decision 0157). `ws`
+ * copy and fresh memory pages, and V8 answers so much new memory with full garbage collections. `ws`
  * copies nothing if it gets a whole payload as one chunk. So `MessageJoiner` stands in front of `ws`, and collects each
  * large payload in a pooled buffer. A socket that can read into given memory reads straight into that buffer.
  *

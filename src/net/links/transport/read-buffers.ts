@@ -2,7 +2,7 @@
  * Provides the memory into which a dialled socket reads.
  *
  * By default, Node.js allocates a new buffer for every read, and reads at most 64 KiB at a time. For a client that
- * reads large records, that adds about half to its processor time (decision 0062). With the socket option `onread`,
+ * reads large records, that adds about half to its processor time. With the socket option `onread`,
  * Node.js reads into our buffers instead.
  *
  * The library `ws` keeps the chunks of a message until the message is complete, so the next read must not overwrite

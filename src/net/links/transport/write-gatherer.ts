@@ -1,7 +1,7 @@
 /**
  * Combines small writes on one link, for the WebSocket transports. The first frame in a tick of the event loop is
  * written immediately, to keep latency low. Small frames that follow wait until the tick ends, and then share one
- * system call and one TLS record (decision 0062).
+ * system call and one TLS record.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';

@@ -1,6 +1,6 @@
 /**
- * Finds the workers for which an automatic deploy must wait, because nobody knows which code they were started with
- * (decision 0142). Without that wait, a partial rollout would be deployed whenever the nodes with the old code are down.
+ * Finds the workers for which an automatic deploy must wait, because nobody knows which code they were started with.
+ * Without that wait, a partial rollout would be deployed whenever the nodes with the old code are down.
  *
  * The log lists only scribes. But a node runs its scribe and its worker at one address, so the voters tell which nodes
  * exist. A worker that runs without a scribe is recorded nowhere. Once it has disconnected, it counts as removed.

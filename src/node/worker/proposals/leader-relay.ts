@@ -1,7 +1,7 @@
 /**
  * The connection over which a worker relays requests for clients that cannot reach the leader. The relay never resends
  * a request, and leaves that to the client. The client may resend through a relay or directly to the leader. Either
- * way, its commands take effect only once, because they carry the client's own session (decision 0070).
+ * way, its commands take effect only once, because they carry the client's own session.
  */
 import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import { callerKey } from '../../../net/links/client-limits.ts';

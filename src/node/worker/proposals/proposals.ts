@@ -209,7 +209,7 @@ export class Proposals {
 
   /**
    * True if the oldest forming batch should not be appended yet, because it is not full and the scribes are busy with
-   * earlier batches. It waits for more proposals, or for the commit of those batches (decision 0058).
+   * earlier batches. It waits for more proposals, or for the commit of those batches, and so saves a disk write.
    */
   get isHeldBack(): boolean {
     if (this.waiting !== 'some') return false;

@@ -1,5 +1,5 @@
 /**
- * Takes a snapshot from the state that serves clients, while commands go on (decision 0154). This is possible for the
+ * Takes a snapshot from the state that serves clients, while commands go on. This is possible for the
  * state machines whose store is part of this package: typed machines, named logs and the key-value store.
  *
  * 1. The state machine freezes its state between two entries (../../machine/frozen-state.ts).

@@ -1,8 +1,7 @@
 /**
  * A shortcut for snapshots of a small state that cannot be frozen. The usual way to take such a snapshot rebuilds the
  * state from the log, which applies every command a second time, and so doubles the work under a heavy load. The
- * shortcut instead pauses the live state machine (the one that serves clients) briefly, and copies its state (decision
- * 0052).
+ * shortcut instead pauses the live state machine (the one that serves clients) briefly, and copies its state.
  *
  * This file also collects what is needed to verify the copy later:
  * - The live state's answers to recent queries, and to a query of zero bytes (EMPTY_QUERY), which many state machines

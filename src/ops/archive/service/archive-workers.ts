@@ -5,7 +5,7 @@
  * Workers are not members of the cluster, so a leader sees only those that are connected now. That is too little before
  * the archive gets the only copy of a record: the one worker whose folder differs from the leader's may be restarting.
  * So the leader writes each worker that it meets into the log, and every later leader must find the mark of each listed
- * worker in its own store (access-check.ts, decision 0138).
+ * worker in its own store (access-check.ts).
  *
  * A worker that has left for good must not stop tiering for ever. It is taken off the list, but only while the list
  * keeps another worker, besides the leader, whose mark is in the leader's store. So waiting alone never makes a store
