@@ -14,6 +14,6 @@ const OF_REDIS = [
 /** The Markdown of each page, by its path below docs/. */
 export const MANUAL: ReadonlyMap<string, string> = new Map(
   [...readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' }), ...OF_REDIS]
-    .filter((path) => path.endsWith('.md') && !/^(internals|decisions)\//.test(path))
+    .filter((path) => path.endsWith('.md') && !path.startsWith('internals/'))
     .map((path) => [path, readFileSync(join(ROOT, 'docs', path), 'utf8')]),
 );

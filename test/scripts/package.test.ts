@@ -130,7 +130,7 @@ describe('the npm package', () => {
 
   test('the package has no tests, fault injection, benchmark scripts or pages for contributors', () => {
     const unwanted =
-      /^(dist\/)?(test|bench)\/|^native\/(fuzz|test|testing)\/|_fault|_trace|^docs\/(decisions|internals)\/|\.tsbuildinfo$|^scripts\/|^build\//;
+      /^(dist\/)?(test|bench)\/|^native\/(fuzz|test|testing)\/|_fault|_trace|^docs\/internals\/|\.tsbuildinfo$|^scripts\/|^build\//;
     assert.deepEqual(
       [...files].filter((path) => unwanted.test(path)),
       [],
