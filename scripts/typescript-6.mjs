@@ -2,6 +2,7 @@
  * Makes the name `typescript` stand for TypeScript 6 in this process. TypeDoc and dependency-cruiser call the
  * compiler's JavaScript API, which TypeScript 7, the compiler of this project, does not have. npm cannot install a peer
  * in a second version, so package.json installs version 6 under an alias. Import this file before loading either tool.
+ * Beside TypeScript 7, dependency-cruiser 17.3 reads no .ts file at all, and reports success.
  */
 import { createRequire, register } from 'node:module';
 import { isMainThread } from 'node:worker_threads';

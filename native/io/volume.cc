@@ -70,7 +70,7 @@ bool IsMemory(const std::string& file_system) { return file_system == "tmpfs" ||
 // kernel does not say. `tiny_file` is a small open file in that directory.
 //
 // With the feature `inline_data`, ext4 stores a tiny file in its inode. Such a file does not support direct I/O,
-// although other files do. In that case, this function asks about an empty temporary file instead.
+// although other files do (Linux 7.3). In that case, this function asks about an empty temporary file instead.
 std::optional<uint32_t> DirectAlignmentIn(const std::string& directory, int tiny_file) {
   const std::optional<uint32_t> alignment = DirectAlignment(tiny_file);
   int flags = 0;
@@ -203,7 +203,7 @@ Result<Volume> DescribeVolume(const std::string& directory) {
     if (volume.forgets) return volume;
   } else {
     // Only these file systems are known to sync a write that has the flag RWF_DSYNC. FUSE, for example, does not sync
-    // such a write if it is submitted through io_uring.
+    // such a write if it is submitted through io_uring, or if the server uses direct_io (Linux 6.18, libfuse 3.14).
     volume.syncs_writes = volume.file_system == "ext4" || volume.file_system == "xfs" || volume.file_system == "btrfs";
   }
   const Descriptor direct = OpenDescriptor(AT_FDCWD, probe, flags | O_DIRECT);

@@ -17,7 +17,7 @@ export const asBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer => 
 /**
  * Copies `source` into `target` at `offset`, where it must fit. Use this function if either array may be shared between
  * threads. V8 copies shared memory one byte at a time unless both addresses are equally aligned, which takes ten times as
- * long as an ordinary copy. `fill` is Node's own code, and always copies at full speed.
+ * long as an ordinary copy (`set` in Node.js 20, 24 and 26). `fill` is Node's own code, and copies at full speed.
  */
 export function copyInto(target: Buffer, offset: number, source: Uint8Array): void {
   const { length } = source;

@@ -110,7 +110,7 @@ export function restoreNonBlocking(): void {
  */
 function withoutBlocking(descriptor: number): number {
   // After a plain `fstat` of a pipe, Node.js 20.20 resolves no symbolic links, so a package that pnpm has installed cannot
-  // find its dependencies (findings/node-resolves-no-symlinks-after-fstat-of-a-pipe.sh). With `bigint`, it is unaffected.
+  // find its dependencies. The cause is a buffer that all plain stat calls share. With `bigint`, it is unaffected.
   if (fstatSync(descriptor, { bigint: true }).isFile()) return descriptor;
   const { O_WRONLY, O_APPEND, O_NONBLOCK, O_NOCTTY } = constants;
   try {

@@ -308,7 +308,7 @@ class SecurePort {
     if (below !== undefined) this.#handshakes.leave(below);
     // `authorized` does not prove that the caller has a certificate: it is true for a resumed TLS session even if the
     // original session had no certificate. So check the certificate too. Call `getPeerX509Certificate` only once,
-    // because only its first result includes the issuers.
+    // because in Node.js 20 and 22 only its first result includes the issuers.
     const certificate = socket.getPeerX509Certificate();
     const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
     let name: CertifiedName | null = null;

@@ -367,7 +367,7 @@ export class Journal {
 
 /**
  * Returns the write mode to use in this JavaScript runtime. Only Node.js can use io_uring, because the addon waits for
- * completed writes with libuv handles. Bun aborts if such handles are used, and Deno never runs libuv's idle handles.
+ * completed writes with libuv handles. Bun aborts if such handles are used, and Deno 2.9 never runs idle handles.
  */
 function writeModeHere(wanted: JournalOptions['writeMode']): JournalOptions['writeMode'] {
   if (RUNTIME === 'Node.js') return wanted;

@@ -1,6 +1,7 @@
 /**
- * Makes files and directories durable. Yarn's Plug'n'Play replaces Node's `FileHandle` with a class whose methods `sync` and
- * `datasync` throw "Method not implemented". Its descriptor is real, so under Plug'n'Play the descriptor is synced.
+ * Makes files and directories durable. The Plug'n'Play of Yarn 4.19 replaces Node's `FileHandle` with a class whose
+ * methods `sync` and `datasync` throw "Method not implemented". Its descriptor is real, so under Plug'n'Play the
+ * descriptor is synced.
  */
 import { fdatasync, fsync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';

@@ -61,7 +61,7 @@ export async function startS3Server(kind: S3Kind): Promise<S3Server> {
   };
   const client = new S3Client({ endpoint, credentials, region: 'us-east-1', forcePathStyle: true });
   try {
-    // A new SeaweedFS accepts one write, and then delays the next for up to 15 s (see findings/). These writes
+    // A new SeaweedFS 4.18 accepts one write, and then delays one of the next until 15 s after its start. These writes
     // absorb that delay.
     for (let write = 0; write < 3; write++)
       await until(`${kind} to take a write`, async () => {

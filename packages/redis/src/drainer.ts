@@ -6,7 +6,8 @@
  * control connection. It closes the drained connection only if no reply has arrived there in the meantime.
  *
  * If a connection is blocked in a command such as `BRPOP`, another client's write could cause a reply at any moment.
- * While it drains such a connection, the drainer therefore pauses all writes.
+ * While it drains such a connection, the drainer therefore pauses all writes. Closing only the sending
+ * side would not help: Redis 8.8 and Valkey 9.1 can pop an element for such a client, and send nothing.
  */
 import { resp, systemClock } from 'scriptorium/service';
 import type { Control } from './process/control.ts';

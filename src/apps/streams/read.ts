@@ -531,7 +531,8 @@ const NEXT_LINE = Buffer.from('\ndata:');
  * `into` is null, only computes that length.
  *
  * Each line break starts a new `data:` line. Clients drop one space after `data:`, so a line that begins with a space
- * gets a second space. A text may have millions of lines, so it is copied byte by byte and not split into strings.
+ * gets a second space, which the reference server 0.3.7 leaves out. A text may have millions of lines, so it is copied
+ * byte by byte and not split into strings.
  */
 function copyLines(text: Uint8Array, into: Uint8Array | null): number {
   let length = 0;

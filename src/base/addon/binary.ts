@@ -58,7 +58,7 @@ function remedy(): string {
   // `path.join` to find the files that the code uses, and would then copy the whole root directory.
   const root = fileURLToPath(import.meta.url).replace(/\/dist\/src\/base\/addon\/binary\.js$/, '');
   if (existsSync(`${root}/scripts/setup.mjs`)) return 'run `npm run setup` in the checkout';
-  // Those tools would also copy a whole folder that is named here, so look for one small file.
+  // @vercel/nft 1.11 would also copy a whole folder that is named here, so look for one small file.
   if (!existsSync(`${root}/dist/binding.gyp`))
     return 'this package has no sources to compile, so install `scriptorium` and import `scriptorium/journal` instead';
   return (

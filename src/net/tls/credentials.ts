@@ -158,8 +158,8 @@ function missingPurpose(chain: Chain, { role }: CertifiedName): string | null {
   const needed: (keyof typeof PURPOSES)[] =
     role === 'scribe' || role === 'worker' ? ['clientAuth', 'serverAuth'] : ['clientAuth'];
   // Node.js puts the extended key usage in `keyUsage`, as numeric OIDs. A certificate without any such OID passes,
-  // because it serves any purpose. Deno puts only the names of the plain key usage there, so on Deno every certificate
-  // passes, and the purpose is checked only in the TLS handshake.
+  // because it serves any purpose. Deno 2.9 puts only the names of the plain key usage there, so on Deno every
+  // certificate passes, and the purpose is checked only in the TLS handshake.
   const isMissing = (purpose: keyof typeof PURPOSES): boolean =>
     chain.some(({ keyUsage }) => keyUsage?.some((usage) => /^\d/.test(usage)) && !keyUsage.includes(PURPOSES[purpose]));
   return needed.find(isMissing) ?? null;

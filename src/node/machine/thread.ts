@@ -307,8 +307,9 @@ function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
 }
 
 /**
- * Lowers the CPU priority, which on Linux affects only this thread. The change is relative to the current priority.
- * Setting a fixed priority would fail in a process that already runs at a lower one, because raising it is forbidden.
+ * Lowers the CPU priority, which on Linux affects only this thread (Node.js 20 and 24), although Node.js documents it
+ * for the process. The change is relative to the current priority. Setting a fixed priority would fail in a process
+ * that already runs at a lower one, because raising it is forbidden.
  */
 function lowerPriority(): void {
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;

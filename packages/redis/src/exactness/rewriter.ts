@@ -18,7 +18,7 @@ const FAR_AWAY_MILLIS = '64060588800000';
 
 /**
  * Rewrites `HPERSIST` so that it first moves the fields' expiry far into the future. The fields had not expired on the
- * leader. By this server's clock they may have expired, and `HPERSIST` would then skip them.
+ * leader. By this server's clock they may have expired, and `HPERSIST` would then skip them (Redis 8.8).
  */
 const persist: Rewrite = ({ words }, fed) => [
   resp.command('HPEXPIREAT', ...words.slice(0, 1), FAR_AWAY_MILLIS, 'XX', ...words.slice(1)),
@@ -33,7 +33,8 @@ end`;
 /**
  * Rewrites an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) so that ADD_IF_MISSING runs after it. The `XADD` alone
  * could drop an entry that the leader has added, because each server decides by its own clock what is a duplicate. The
- * `XADD` is still fed, so that this server remembers the producer's id.
+ * `XADD` is still fed, so that this server remembers the producer's id. Redis 8.8 replicates even an `XADD` that it has
+ * found to be a duplicate, with `*` for its id.
  */
 const addOnce: Rewrite = ({ words }, fed) => {
   const { given, end } = streamOptions(words);

@@ -60,6 +60,7 @@ export const EXACT: readonly Row[] = [
 export const GUARDED: readonly GuardedRow[] = [
   {
     since: ALL,
+    // With `ALPHA`, Redis 8.8 and Valkey 9.1 order equal weights by a hash table, whose seed differs in each process.
     commands: 'sort',
     guard: 'sort',
     defect: 'With `BY` and `STORE`, each server orders equal weights in its own way.',
@@ -100,6 +101,7 @@ export const GUARDED: readonly GuardedRow[] = [
 export const REFUSED: readonly RefusedRow[] = [
   {
     since: ALL,
+    // Redis 8.8 lengthens the string before it finds the overflow.
     commands: 'bitfield',
     reason: 'with OVERFLOW FAIL, the growth of a string is not replicated if all writes fail',
   },

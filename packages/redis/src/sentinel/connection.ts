@@ -84,8 +84,8 @@ export class SentinelConnection {
     this.#believed = last.address;
     if (before === undefined || before === last.address) return;
     this.#publish('+switch-master', `${name} ${spaced(before ?? last.address)} ${spaced(last.address)}`);
-    // A real Sentinel then announces the old leader as a replica, with `+slave`. The node-redis client changes to the
-    // new leader only when it gets that second event.
+    // A real Sentinel then announces the old leader as a replica, with `+slave`. The client node-redis 6.4 needs that
+    // second event, because it subscribes to `switch-master` without the plus.
     if (before !== null) this.#announce('+slave', 'slave', before, before);
   }
 

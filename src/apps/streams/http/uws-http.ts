@@ -102,7 +102,8 @@ class UwsResponder implements Responder {
     }
     // The library calls `onWritable` whenever the socket becomes writable, even if the library still has data queued.
     // It flushes that queue only on a write. So write an empty line, which is harmless between server-sent events. The
-    // write flushes the queue, and its result says whether the queue is now empty.
+    // write flushes the queue, and its result says whether the queue is now empty. This was seen with the package
+    // uwebsockets 3.0.6.
     this.#response?.onWritable(() => {
       const isDrained = this.write('\n');
       if (isDrained) queueMicrotask(() => this.events.drained());

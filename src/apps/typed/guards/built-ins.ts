@@ -116,7 +116,8 @@ function freeze(object: object): void {
  */
 function openKeysOf(object: object): readonly Key[] | null {
   // In V8, storing an item in an array or a typed array becomes ten times slower if `Object.freeze` was called on
-  // anything in its prototype chain. That chain includes `Object.prototype`.
+  // anything in its prototype chain. That chain includes `Object.prototype`. Arrays are affected in Node.js 20 and 26,
+  // and typed arrays in Node.js 20.
   if (object === Object.prototype) return [];
   // Redefining `constructor` or `Symbol.iterator` would turn off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];

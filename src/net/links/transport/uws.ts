@@ -125,7 +125,7 @@ class UwsLink implements Link {
 
   /**
    * Called when queued data was sent. If the link is closing and its queue is now empty, this ends the connection. It
-   * must not end earlier, because the library's `end` drops queued data.
+   * must not end earlier, because the library's `end` drops queued data (seen with the package uwebsockets 3.0.6).
    */
   drained(): void {
     if (this.#draining === null || this.outboxBytes > 0) return;

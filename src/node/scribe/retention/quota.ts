@@ -1,7 +1,7 @@
 /**
  * The quota of a shard, as pure functions. Without quotas, one shard could fill a disk for all. A quota limits what a
  * shard's log, snapshots and data blobs take on one scribe. log-start.ts treats the quota as a second, smaller disk, and
- * applies the rules for a full disk to both, so that there is one way out of both.
+ * applies the rules for a full disk to both. A full quota is thus freed in the same way as a full disk.
  *
  * A quota never refuses a snapshot or the output of compaction, because those are what frees space.
  */

@@ -47,7 +47,7 @@ export class S3Store implements Store {
       deadline.allow(body.length);
       const command = new sdk.PutObjectCommand({ ...this.#address(key), Body: body });
       const { ETag } = await client.send(command, { abortSignal: deadline.signal });
-      // The SDK treats any status 200 as success, even from a web server that is not S3. S3 always sends an ETag.
+      // The SDK 3.1194 treats any status 200 as success, even from a server that is not S3. S3 always sends an ETag.
       if (ETag === undefined) throw new Error('the response does not come from an S3 server');
     });
   }
