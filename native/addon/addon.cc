@@ -16,6 +16,7 @@
 #include <malloc.h>
 #include <napi.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <ctime>
@@ -34,6 +35,7 @@
 #include "base/boot_clock.h"
 #include "base/crc32c.h"
 #include "base/little_endian.h"
+#include "reads/blob_request.h"
 #include "tools/probe_disk.h"
 
 namespace scriptorium::addon {
@@ -52,17 +54,17 @@ Napi::Value Crc32cOf(const Napi::CallbackInfo& info) {
   return Napi::Number::New(info.Env(), Crc32c(bytes.value().data() + from, end.value() - from));
 }
 
-// JavaScript: sumBlocks(data, sums). Divides `data` into `sums.byteLength / 4` blocks of equal size, and writes the
-// 32-bit checksum of each block to `sums`.
+// JavaScript: sumBlocks(data, sums). Divides `data` into blocks of 4 KiB, of which the last may be shorter, and writes
+// the 32-bit checksum of each block to `sums`.
 Napi::Value SumBlocks(const Napi::CallbackInfo& info) {
   Result<std::span<const uint8_t>> data = ToBytes(info[0], "data");
   Result<std::span<const uint8_t>> sums = ToBytes(info[1], "sums");
   if (!data.ok() || !sums.ok()) return Throw(info.Env(), data.ok() ? sums.status() : data.status());
-  const size_t blocks = sums.value().size() / sizeof(uint32_t);
-  for (size_t block = 0; block < blocks; ++block) {
-    const size_t bytes = data.value().size() / blocks;
-    uint8_t* sum = const_cast<uint8_t*>(sums.value().data()) + block * sizeof(uint32_t);
-    Store<uint32_t>(sum, Crc32c(data.value().data() + block * bytes, bytes));
+  std::span<const uint8_t> rest = data.value();
+  for (size_t at = 0; at + sizeof(uint32_t) <= sums.value().size(); at += sizeof(uint32_t)) {
+    const size_t bytes = std::min<size_t>(rest.size(), kBlobBlockBytes);
+    Store<uint32_t>(const_cast<uint8_t*>(sums.value().data()) + at, Crc32c(rest.data(), bytes));
+    rest = rest.subspan(bytes);
   }
   return info.Env().Undefined();
 }

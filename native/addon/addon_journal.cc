@@ -390,6 +390,14 @@ Napi::Value NativeJournal::RevokeFastPath(const Napi::CallbackInfo& info) {
   return Report(info.Env(), revoked.progress);
 }
 
+// JavaScript: offerToFastPath(sublog, frame). See FastPathThread::Offer().
+Napi::Value NativeJournal::OfferToFastPath(const Napi::CallbackInfo& info) {
+  const Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  const Result<std::span<const uint8_t>> frame = ToBytes(info[1], "frame");
+  if (!sublog.ok() || !frame.ok()) return Throw(info.Env(), sublog.ok() ? frame.status() : sublog.status());
+  return Napi::Boolean::New(info.Env(), fast_path_.Offer(sublog.value(), frame.value()));
+}
+
 // Ends a grant. The event loop then reads the link again. After the last grant, it also watches for completed writes.
 FastPathThread::Revoked NativeJournal::Revoke(uint64_t sublog) {
   FastPathThread::Revoked revoked = fast_path_.Revoke(sublog);
@@ -528,22 +536,29 @@ Napi::Value NativeJournal::ReadPlanned(Napi::Env env, Result<ReadPlan> plan, con
   return promise;
 }
 
+// JavaScript: findBulk(sublog, fromIndex, toIndex, maxCount). Returns eight numbers for each batch, in one array,
+// because a busy scribe asks for thousands of batches in a second.
 Napi::Value NativeJournal::FindBulk(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   if (!CheckOpen(env)) return env.Undefined();
-  uint64_t given[3];
+  uint64_t given[4];
   for (size_t at = 0; at < std::size(given); ++at) {
     Result<uint64_t> number = ToInteger(info[at], "each argument");
     if (!number.ok()) return Throw(env, number.status());
     given[at] = number.value();
   }
-  const std::optional<BatchEntry> entry = journal_->FindBulk(given[0], given[1], given[2]);
-  if (!entry) return env.Undefined();
-  Napi::Object found = Napi::Object::New(env);
-  found["index"] = ToNumber(env, entry->first_index);
-  found["segment"] = ToNumber(env, entry->segment);
-  found["position"] = ToNumber(env, entry->offset);
-  return found;
+  const std::vector<FoundBulk> found = journal_->FindBulk(given[0], given[1], given[2], given[3]);
+  constexpr size_t kFields = 8;
+  Napi::Float64Array numbers = Napi::Float64Array::New(env, found.size() * kFields);
+  // The allocation fails while the JavaScript thread is being terminated.
+  if (numbers.IsEmpty()) return env.Undefined();
+  double* to = numbers.Data();
+  for (const auto& [entry, last_index, body] : found) {
+    const uint64_t fields[kFields] = {entry.first_index, last_index,     entry.segment, entry.offset,
+                                      body.head_bytes,   body.data_blob, body.offset,   body.length};
+    to = std::copy(std::begin(fields), std::end(fields), to);
+  }
+  return numbers;
 }
 
 void NativeJournal::PrepareWhileIdle(const Napi::CallbackInfo& info) {

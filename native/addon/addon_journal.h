@@ -47,6 +47,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::GrantFastPath>("grantFastPath"),
                         InstanceMethod<&NativeJournal::RenewFastPath>("renewFastPath"),
                         InstanceMethod<&NativeJournal::RevokeFastPath>("revokeFastPath"),
+                        InstanceMethod<&NativeJournal::OfferToFastPath>("offerToFastPath"),
                         InstanceMethod<&NativeJournal::Admits>("admits"),
                         InstanceMethod<&NativeJournal::SaveHardState>("saveHardState"),
                         InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
@@ -177,6 +178,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value GrantFastPath(const Napi::CallbackInfo& info);
   Napi::Value RenewFastPath(const Napi::CallbackInfo& info);
   Napi::Value RevokeFastPath(const Napi::CallbackInfo& info);
+  Napi::Value OfferToFastPath(const Napi::CallbackInfo& info);
   Napi::Value Admits(const Napi::CallbackInfo& info);
   Napi::Value Flush(const Napi::CallbackInfo& info);
   Napi::Value SaveHardState(const Napi::CallbackInfo& info);

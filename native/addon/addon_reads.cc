@@ -94,7 +94,7 @@ void NativeBlobReads::OnEnvironmentEnd(void* self) {
   reads->server_->Stop();
 }
 
-// JavaScript: resetBlob(shard, dataBlob, ownBlocks).
+// JavaScript: resetBlob(shard, dataBlob, ownBytes).
 void NativeBlobReads::ResetBlob(const Napi::CallbackInfo& info) {
   uint64_t numbers[3];
   if (ReadBlobNumbers(info, numbers)) server_->ResetBlob(numbers[0], numbers[1], static_cast<uint32_t>(numbers[2]));

@@ -8,6 +8,10 @@
 namespace scriptorium {
 namespace {
 
+constexpr uint64_t kPartBytes = 4096;
+constexpr uint64_t kSumBytes = 4;
+constexpr uint64_t kMaxDataBlobBytes = 64 << 20;
+
 Status Bad(const char* what) { return Status(Code::kBadBatch, std::string("batch refused: ") + what); }
 
 // Reads the header of a batch and checks all fields except the checksums. `bytes` must hold at least the header.
@@ -36,6 +40,7 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   const uint32_t stored = header.kind == kBatchNoop ? 1 : header.count;
   if (header.content_bytes / 4 < stored) return Bad("more entries than its content can hold");
   if (header.bytes() > bytes.size()) return Bad("shorter than its header says");
+  header.body = ReadBodyPlace(bytes.first(header.bytes()));
   return header;
 }
 
@@ -43,6 +48,14 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
 // Returns true if that field matches the checksum that follows it.
 bool HasValidPlace(const uint8_t* batch) {
   return Load<uint32_t>(batch + kPlaceOffset + kPlaceBytes) == Crc32c(batch + kPlaceOffset, kPlaceBytes);
+}
+
+// Returns the size of the head with which `batch` begins, or 0 unless that head is complete and matches its checksum.
+size_t CheckedHeadBytes(std::span<const uint8_t> batch) {
+  if (batch.size() < kHeadEntriesOffset || batch[5] != kBatchWithBody) return 0;
+  const size_t bytes = kHeadEntriesOffset + Load<uint32_t>(&batch[kPlaceOffset + kPlaceBytes]);
+  if (bytes > batch.size()) return 0;
+  return Load<uint32_t>(&batch[kBatchHeaderBytes]) == Crc32c(&batch[kPlaceOffset], bytes - kPlaceOffset) ? bytes : 0;
 }
 
 void WriteHeader(const BatchHeader& header, uint8_t* at) {
@@ -62,13 +75,24 @@ void WriteHeader(const BatchHeader& header, uint8_t* at) {
 
 }  // namespace
 
+bool BodyPlace::Fits(uint64_t batch_bytes) const {
+  const uint64_t sums_bytes = (uint64_t{length} + kPartBytes - 1) / kPartBytes * kSumBytes;
+  return data_blob > 0 && data_blob <= kMaxInteger && length > 0 && uint64_t{offset} + length <= kMaxDataBlobBytes &&
+         head_bytes >= kHeadEntriesOffset && batch_bytes == uint64_t{head_bytes} + length + sums_bytes;
+}
+
+BodyPlace ReadBodyPlace(std::span<const uint8_t> batch) {
+  const auto head_bytes = static_cast<uint32_t>(CheckedHeadBytes(batch));
+  if (head_bytes == 0) return {};
+  const uint8_t* at = &batch[kPlaceOffset];
+  const BodyPlace place{Load<uint64_t>(at), Load<uint32_t>(at + 8), Load<uint32_t>(at + 12), head_bytes};
+  return place.Fits(batch.size()) ? place : BodyPlace();
+}
+
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
   // The first kStubBytes of a bulk batch end with the place field and its checksum. The rest depends on the kind:
   // - A plan has `length` bytes of data.
   // - An out-of-line value has `length` bytes of data in whole 4 KiB blocks, plus a 4-byte checksum for each block.
-  constexpr uint64_t kBlockBytes = 4096;
-  constexpr uint64_t kSumBytes = 4;
-  constexpr uint64_t kMaxDataBlobBytes = 64 << 20;
   if (header.count != 1 || header.bytes() < kStubBytes || !HasValidPlace(batch.data())) return false;
   if (Load<uint32_t>(&batch[kBatchHeaderBytes]) != header.bytes() - kPlaceOffset) return false;
   const uint64_t data_blob = Load<uint64_t>(&batch[kPlaceOffset]);
@@ -76,16 +100,16 @@ bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
   const uint64_t length = Load<uint32_t>(&batch[kPlaceOffset + 12]);
   if (data_blob > kMaxInteger || offset + length > kMaxDataBlobBytes) return false;
   if (header.kind == kBatchPlan) return header.bytes() == kStubBytes + length;
-  return (offset | length) % kBlockBytes == 0 &&
-         header.bytes() == kStubBytes + length + length / kBlockBytes * kSumBytes;
+  return length % kPartBytes == 0 && header.bytes() == kStubBytes + length + length / kPartBytes * kSumBytes;
 }
 
 bool MakeStub(std::span<uint8_t> start) {
   SCRIPTORIUM_ASSERT(start.size() >= kStubBytes, "the buffer has room for a stub");
   uint8_t* at = start.data();
-  if (Load<uint32_t>(at + 52) != Crc32c(at, 52) || !IsBulk(at[5]) || !HasValidPlace(at)) return false;
-  Store<uint32_t>(at + 44, kStubBytes - kBatchHeaderBytes);
-  Store<uint32_t>(at + kBatchHeaderBytes, kStubBytes - kPlaceOffset);
+  if (Load<uint32_t>(at + 52) != Crc32c(at, 52)) return false;
+  if (IsBulk(at[5]) ? !HasValidPlace(at) : CheckedHeadBytes(start) != start.size()) return false;
+  Store<uint32_t>(at + 44, static_cast<uint32_t>(start.size() - kBatchHeaderBytes));
+  if (IsBulk(at[5])) Store<uint32_t>(at + kBatchHeaderBytes, kStubBytes - kPlaceOffset);
   return FinishBatch(start).ok();
 }
 

@@ -27,7 +27,8 @@ inline constexpr uint8_t kBatchConfiguration = 2;
 inline constexpr uint8_t kBatchSynthetic = 5;
 inline constexpr uint8_t kBatchOutOfLineValue = 6;
 inline constexpr uint8_t kBatchPlan = 7;
-inline constexpr uint8_t kBatchLastKind = 7;
+inline constexpr uint8_t kBatchWithBody = 8;
+inline constexpr uint8_t kBatchLastKind = 8;
 
 // Returns true for a bulk batch: one that carries an out-of-line value, or a plan. Only scribes get that content
 // (src/wire/batch/bulk.ts). Releases before 0.3.0 logged plans. A segment may still hold one that its log has dropped,
@@ -40,6 +41,26 @@ constexpr bool IsBulk(uint8_t kind) { return kind == kBatchOutOfLineValue || kin
 inline constexpr size_t kPlaceOffset = kBatchHeaderBytes + 4;
 inline constexpr size_t kPlaceBytes = 16;
 inline constexpr size_t kStubBytes = kPlaceOffset + kPlaceBytes + 4;
+
+// A batch of the kind kBatchWithBody has commands, and a body that only scribes get (src/wire/batch/body.ts). Its head
+// consists of the header, a checksum, the place field, the size of the entries, and the entries. The body follows, and
+// then a checksum for each of its parts. The stub of such a batch is its head.
+inline constexpr size_t kHeadEntriesOffset = kPlaceOffset + kPlaceBytes + 4;
+
+// Says where the body of a batch begins, and where it belongs. All fields are 0 if there is no body.
+struct BodyPlace {
+  uint64_t data_blob = 0;
+  uint32_t offset = 0;  // Of the body in the data blob.
+  uint32_t length = 0;
+  uint32_t head_bytes = 0;  // The offset of the body in its batch.
+
+  bool exists() const { return head_bytes != 0; }
+  // True if a batch of `batch_bytes` can have this body.
+  bool Fits(uint64_t batch_bytes) const;
+};
+
+// Returns the place of the body in a whole batch. There is none if the batch is a stub, or its head is damaged.
+BodyPlace ReadBodyPlace(std::span<const uint8_t> batch);
 
 // Before journal compaction frees a segment, it copies the batches that are still needed, even damaged ones. The header
 // of a damaged batch may be damaged too, so the copy gets a new header from WriteLostHeader. Such a copy is called a
@@ -55,6 +76,7 @@ struct BatchHeader {
   uint32_t count;          // Number of log entries.
   uint32_t content_bytes;  // Size of the batch without its header.
   uint32_t content_crc;
+  BodyPlace body = {};
 
   uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{content_bytes}; }
   uint64_t last_index() const { return first_index + count - 1; }
@@ -78,8 +100,8 @@ Result<BatchHeader> FinishBatch(std::span<uint8_t> bytes);
 // Returns true if the place field of a bulk batch is valid, and the batch holds as many bytes as that field announces.
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch);
 
-// Turns `start`, a copy of the first kStubBytes of a bulk batch, into the stub of that batch. Returns false if the
-// header or the place field is damaged.
+// Turns `start` into the stub of its batch. It is a copy of the first kStubBytes of a bulk batch, or of the head of a
+// batch with a body. Returns false if those bytes are damaged.
 bool MakeStub(std::span<uint8_t> start);
 
 // Lowers the entry count of a valid batch to at most `count`, and updates the header's checksum. This is needed when a

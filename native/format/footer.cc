@@ -39,6 +39,11 @@ void FooterBuilder::Note(RecordType type, uint64_t sublog, std::span<const uint8
     PutVarint(&entries_, Load<uint32_t>(at + 40));
     PutVarint(&entries_, offset - next_offset_);
     PutVarint(&entries_, payload.size());
+    if (at[5] == kBatchWithBody) {
+      const BodyPlace body = ReadBodyPlace(payload);
+      PutVarint(&entries_, body.data_blob);
+      for (const uint32_t field : {body.offset, body.length, body.head_bytes}) PutVarint(&entries_, field);
+    }
     next_offset_ = offset + static_cast<uint32_t>(payload.size());
   } else {
     entries_.push_back(static_cast<uint8_t>(type));
@@ -93,6 +98,11 @@ Status FooterReader::Read(std::span<const uint8_t> payload, const std::function<
       batch.count = static_cast<uint32_t>(reader.NextUpTo(UINT32_MAX));
       const uint64_t gap = reader.NextUpTo(end_ - next_offset_);
       const uint64_t bytes = reader.NextUpTo(kMaxBatchBytes);
+      if (kind == kBatchWithBody) {
+        const auto next_u32 = [&] { return static_cast<uint32_t>(reader.NextUpTo(UINT32_MAX)); };
+        batch.body = {reader.Next(), next_u32(), next_u32(), next_u32()};
+        if (batch.body.exists() && !batch.body.Fits(bytes)) return CorruptFooter("lists an impossible body");
+      }
       if (!reader.ok() || kind > kBatchLastKind || bytes < kBatchHeaderBytes || batch.count == 0 ||
           batch.first_index == 0 || batch.first_index > kMaxInteger - batch.count || batch.sublog > kMaxInteger) {
         return CorruptFooter("lists an impossible batch");

@@ -18,7 +18,8 @@ namespace scriptorium {
 inline constexpr size_t kMaxFooterBlockBytes = 1 << 20;
 // Maximum size in bytes of the footer entry that lists a batch. It has one byte for type and kind, and then six
 // varints: sublog, term and first index (up to 8 bytes each), and count, offset and length (up to 5 bytes each).
-inline constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5;
+// A batch with a body has four more: its data blob (up to 8 bytes), offset, length and head's size (up to 4 each).
+inline constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5 + 8 + 3 * 4;
 
 // One record of a segment, as the footer lists it.
 struct FooterEntry {

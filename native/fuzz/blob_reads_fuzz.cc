@@ -38,7 +38,7 @@ struct Disk {
     static const std::pair<BlockRange, Bytes> runs[] = {Stored({1, 4, 5}), Stored({2, 0, 3}), Stored({1, 9, 1}),
                                                         Stored({2, 4, 4})};
     own.bytes = own_bytes;
-    places.Reset(1, 6);
+    places.Reset(1, 6 * kBlobBlockBytes);
     for (const auto& [range, bytes] : runs) {
       segment.bytes.resize(segment.bytes.size() + 77);
       places.Add(range.blob, {range.block, range.blocks, 1, static_cast<uint32_t>(segment.bytes.size())});

@@ -14,8 +14,8 @@ std::string Number(uint64_t number) { return std::to_string(number); }
 
 BatchEntry EntryOf(const BatchHeader& batch, Position at) {
   const auto bytes = static_cast<uint32_t>(batch.bytes());
-  return {batch.first_index,       at.segment, at.offset, bytes, IsBulk(batch.kind) && bytes >= kStubBytes,
-          batch.kind == kBatchNoop};
+  const bool is_bulk = (IsBulk(batch.kind) || batch.kind == kBatchWithBody) && bytes >= kStubBytes;
+  return {batch.first_index, at.segment, at.offset, bytes, is_bulk, batch.kind == kBatchNoop};
 }
 
 }  // namespace
@@ -37,6 +37,7 @@ void Sublog::ApplyAppend(const BatchHeader& batch, Position at) {
   SCRIPTORIUM_ASSERT(batch.term >= tail_.term, "the terms of a log never decrease");
   batches_.push_back(EntryOf(batch, at));
   Keep(batches_.back());
+  if (batch.body.exists()) bodies_.push_back({batch.first_index, batch.body});
   if (term_runs_.empty() || term_runs_.back().term != batch.term) term_runs_.push_back({batch.term, batch.first_index});
   if (batch.kind == kBatchConfiguration) configurations_.push_back(batch.first_index);
   tail_ = {batch.last_index(), batch.term};
@@ -80,6 +81,7 @@ void Sublog::ApplyTruncateSuffix(uint64_t from) {
     Forget(batches_.back());
     batches_.pop_back();
   }
+  bodies_.erase(BodiesFrom(first_gone), bodies_.end());
   while (!term_runs_.empty() && term_runs_.back().first_index >= from) term_runs_.pop_back();
   while (!configurations_.empty() && configurations_.back() >= from) configurations_.pop_back();
   tail_ = {from - 1, term_runs_.empty() ? log_start_.term : term_runs_.back().term};
@@ -112,6 +114,7 @@ void Sublog::ApplyTruncatePrefix(IndexTerm start) {
   if (start.index >= tail_.index) {
     for (const BatchEntry& entry : batches_) Forget(entry);
     batches_.clear();
+    bodies_.clear();
     damaged_.clear();
     term_runs_.clear();
     configurations_.clear();
@@ -125,6 +128,7 @@ void Sublog::ApplyTruncatePrefix(IndexTerm start) {
     batches_.pop_front();
   }
   damaged_.erase(damaged_.begin(), damaged_.lower_bound(batches_.front().first_index));
+  bodies_.erase(bodies_.begin(), BodiesFrom(batches_.front().first_index));
   while (term_runs_.size() > 1 && term_runs_[1].first_index <= start.index + 1) term_runs_.pop_front();
   term_runs_.front().first_index = std::max(term_runs_.front().first_index, start.index + 1);
   // A stored batch must stay whole, but a hole can shrink. Make the hole begin at the first entry that is kept.
@@ -160,6 +164,7 @@ void Sublog::ApplyMove(const BatchHeader& batch, Position at) {
   Keep(moved);
   Forget(entry);
   damaged_.erase(batch.first_index);
+  NoteBody(batch);
   if (!entry.hole()) {
     entry = moved;
     return;
@@ -173,6 +178,27 @@ void Sublog::ApplyMove(const BatchHeader& batch, Position at) {
   if (before.first_index < batch.first_index) {
     batches_.insert(batches_.begin() + static_cast<ptrdiff_t>(found), before);
   }
+}
+
+std::deque<Sublog::Body>::const_iterator Sublog::BodiesFrom(uint64_t first_index) const {
+  return std::partition_point(bodies_.begin(), bodies_.end(),
+                              [&](const Body& body) { return body.first_index < first_index; });
+}
+
+// Notes the body of a batch anywhere in the log, in place of what was known about that batch.
+void Sublog::NoteBody(const BatchHeader& batch) {
+  const auto found = bodies_.begin() + (BodiesFrom(batch.first_index) - bodies_.cbegin());
+  if (found != bodies_.end() && found->first_index == batch.first_index) {
+    found->place = batch.body;
+  } else if (batch.body.exists()) {
+    bodies_.insert(found, {batch.first_index, batch.body});
+  }
+}
+
+BodyPlace Sublog::BodyOf(size_t at) const {
+  if (!batches_[at].is_bulk) return {};
+  const auto found = BodiesFrom(batches_[at].first_index);
+  return found != bodies_.end() && found->first_index == batches_[at].first_index ? found->place : BodyPlace();
 }
 
 bool Sublog::MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> content_crc) {
@@ -202,6 +228,7 @@ BatchHeader Sublog::Recall(uint64_t sublog, uint64_t first_index) const {
   BatchHeader batch{};
   batch.kind = std::binary_search(configurations_.begin(), configurations_.end(), first_index) ? kBatchConfiguration
                                                                                                : kBatchCommand;
+  if (BodyOf(at).exists()) batch.kind = kBatchWithBody;
   batch.sublog = sublog;
   batch.term = TermAt(inside);
   batch.first_index = first_index;
@@ -318,7 +345,9 @@ Status LogIndex::ReplayBatch(const BatchHeader& batch, bool moved, Position at) 
     NoteChange(batch.sublog);
   }
   // The block of a damaged batch that compaction has moved passes its checksum, so only the batch's header tells.
-  if (batch.lost()) log.value()->MarkDamaged(batch.first_index, at, std::nullopt);
+  // Likewise, a footer lists no body for a batch whose head was damaged when the footer was written.
+  const bool lacks_body = batch.kind == kBatchWithBody && !batch.body.exists();
+  if (batch.lost() || lacks_body) log.value()->MarkDamaged(batch.first_index, at, std::nullopt);
   return Status();
 }
 

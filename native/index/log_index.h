@@ -47,7 +47,7 @@ struct BatchEntry {
   uint32_t segment;      // Segment number; 0 while recovery has not found the batch in any segment.
   uint32_t offset;       // Offset of the batch in its segment, in bytes.
   uint32_t bytes;        // Size of the batch with its header.
-  bool is_bulk = false;  // True if the batch holds bulk data, such as part of an out-of-line value, and not commands.
+  bool is_bulk = false;  // True if the batch carries bytes of a data blob: a body, or part of an out-of-line value.
   bool is_noop = false;  // True if the batch takes up its indexes, but has no entries to read.
 
   bool hole() const { return segment == 0; }
@@ -138,6 +138,8 @@ class Sublog {
 
   // Returns the subscript in batches() of the batch that holds the entry `index`, which must be in (log_start, tail].
   size_t Find(uint64_t index) const;
+  // Returns the place of the batch's body, if it has one.
+  BodyPlace BodyOf(size_t at) const;
   // Returns the term of the entry at `index`, which must be in [log_start, tail].
   uint64_t TermAt(uint64_t index) const;
 
@@ -162,6 +164,13 @@ class Sublog {
  private:
   friend class LogIndex;  // LogIndex sets `value_`, because it limits the total size of all sublogs' values.
 
+  struct Body {
+    uint64_t first_index;
+    BodyPlace place;
+  };
+
+  std::deque<Body>::const_iterator BodiesFrom(uint64_t first_index) const;
+  void NoteBody(const BatchHeader& batch);
   void Forget(const BatchEntry& entry) {
     SCRIPTORIUM_ASSERT(entry.bytes <= bytes_, "the size of a sublog includes each of its batches");
     bytes_ -= entry.bytes;
@@ -180,6 +189,8 @@ class Sublog {
   HardState hard_state_;
   std::vector<uint8_t> value_;
   std::deque<BatchEntry> batches_;
+  // The bodies of `batches_`, in the same order. They have a list of their own, since most logs have none.
+  std::deque<Body> bodies_;
   std::deque<TermRun> term_runs_;
   std::deque<uint64_t> configurations_;
   // First index of each damaged batch → checksum that the batch's content had before the damage, if known.

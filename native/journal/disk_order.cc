@@ -28,7 +28,7 @@ ReadPlan DiskOrder::Next(const LogIndex& index, Position durable_end, size_t max
     const BatchEntry& entry = log.batches()[at];
     if (entry.place() >= durable_end) continue;
     plan.pieces.push_back(
-        {cursor.sublog, entry.first_index, entry.segment, entry.offset, entry.bytes, false, log.CountOf(at)});
+        {cursor.sublog, entry.first_index, entry.segment, entry.offset, entry.bytes, 0, log.CountOf(at)});
     plan.bytes += entry.bytes;
     covered += entry.bytes + std::min<uint64_t>(entry.place().Encode() - end.Encode(), kMaxCountedGapBytes);
     end = {entry.segment, entry.offset + entry.bytes};

@@ -342,17 +342,19 @@ bool Journal::CanTruncateFrom(uint64_t sublog, uint64_t from_index) const {
   return index_.Find(sublog).CheckTruncateSuffix(from_index).ok();
 }
 
-std::optional<BatchEntry> Journal::FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const {
+std::vector<FoundBulk> Journal::FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index,
+                                         size_t max_count) const {
   std::lock_guard lock(mutex_);
   const Sublog& log = index_.Find(sublog);
   const uint64_t from = std::max(from_index, log.log_start().index + 1);
-  if (from > log.tail().index) return std::nullopt;
-  for (size_t at = log.Find(from); at < log.batches().size(); ++at) {
+  std::vector<FoundBulk> found;
+  if (from > log.tail().index) return found;
+  for (size_t at = log.Find(from); at < log.batches().size() && found.size() < max_count; ++at) {
     const BatchEntry& entry = log.batches()[at];
     if (entry.first_index > to_index) break;
-    if (entry.is_bulk) return entry;
+    if (entry.is_bulk) found.push_back({entry, log.LastIndexOf(at), log.Unreadable(at) ? BodyPlace() : log.BodyOf(at)});
   }
-  return std::nullopt;
+  return found;
 }
 
 std::vector<uint64_t> Journal::Sublogs() const {

@@ -104,6 +104,13 @@ struct Change {
   std::optional<std::span<const uint8_t>> value = {};
 };
 
+// A result of Journal::FindBulk().
+struct FoundBulk {
+  BatchEntry entry;
+  uint64_t last_index;
+  BodyPlace body;  // Does not exist for a piece of an out-of-line value, or for a damaged batch.
+};
+
 // A journal's statistics at one moment. The counters (base/stats.h) start at 0 when the journal is opened.
 struct JournalStats {
   uint64_t blocks;
@@ -182,9 +189,9 @@ class Journal {
   Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs = false) const;
   // Returns true if TruncateSuffix() accepts `from_index`. It refuses an index inside a batch.
   bool CanTruncateFrom(uint64_t sublog, uint64_t from_index) const;
-  // Returns the location of the first bulk batch (BatchEntry::is_bulk) with an entry between `from_index` and
-  // `to_index`. The batch need not be durable yet.
-  std::optional<BatchEntry> FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const;
+  // Returns the first `max_count` batches that carry bytes of a data blob (BatchEntry::is_bulk), and have an entry
+  // between `from_index` and `to_index`. They need not be durable yet.
+  std::vector<FoundBulk> FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index, size_t max_count) const;
   // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
   bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
   // Reads the planned batches from disk. Returns CORRUPT if one is damaged. After an error, do not use `to`.

@@ -20,7 +20,7 @@ constexpr uint32_t kKeptBufferBytes = 2 << 20;
 bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
   for (const ReadPlan::Piece& piece : plan.pieces) {
     if (!commit_->window().Copy({piece.segment, piece.offset}, piece.read_bytes(), to)) return false;
-    if (piece.as_stub && !MakeStub({to, kStubBytes})) return false;
+    if (piece.as_stub() && !MakeStub({to, piece.stub_bytes})) return false;
     LimitCount(to, piece.count);
     if (plan.is_unstamped) SetSublog(to, 0);
     to += piece.read_bytes();
@@ -82,9 +82,9 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
       SCRIPTORIUM_ASSERT(piece.offset >= begin && piece.offset - begin + piece.read_bytes() <= bytes,
                          "a batch lies within the bytes that were read for it");
       const std::span<uint8_t> stored(buffer.data() + (piece.offset - begin), piece.read_bytes());
-      if (read && (!piece.as_stub || MakeStub(stored)) && CheckStored(stored, piece, file.value()->path()).ok()) {
+      if (read && (!piece.as_stub() || MakeStub(stored)) && CheckStored(stored, piece, file.value()->path()).ok()) {
         std::memcpy(to, stored.data(), stored.size());
-      } else if (Status status = piece.as_stub ? ReadStubAlone(piece, to) : ReadAlone(piece, to); !status.ok()) {
+      } else if (Status status = piece.as_stub() ? ReadStubAlone(piece, to) : ReadAlone(piece, to); !status.ok()) {
         return status;
       }
       LimitCount(to, piece.count);
@@ -133,14 +133,14 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   return status;
 }
 
-// Like ReadAlone(), for a piece with `as_stub`. Reads and checks the whole batch, but returns only its stub, which is
+// Like ReadAlone(), for a piece with `stub_bytes`. Reads and checks the whole batch, but returns only its stub, which is
 // the batch without its bulk content.
 Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
-  SCRIPTORIUM_ASSERT(piece.bytes >= kStubBytes, "a stub is read only from a batch that is at least as large");
+  SCRIPTORIUM_ASSERT(piece.bytes >= piece.stub_bytes, "a stub is read only from a batch that is at least as large");
   std::vector<uint8_t> whole(piece.bytes);
   if (Status status = ReadAlone(piece, whole.data()); !status.ok()) return status;
-  std::memcpy(to, whole.data(), kStubBytes);
-  return MakeStub({to, kStubBytes}) ? Status() : Status(Code::kCorrupt, "a stored bulk batch has no valid stub");
+  std::memcpy(to, whole.data(), piece.stub_bytes);
+  return MakeStub({to, piece.stub_bytes}) ? Status() : Status(Code::kCorrupt, "a stored bulk batch has no valid stub");
 }
 
 // Reads what is left of a damaged batch, so that compaction can move it to another segment. The stored header may be

@@ -36,7 +36,7 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
                                         std::to_string(log.log_start().index));
   }
   // With `as_stubs`, only the first bytes of a bulk batch are read, its stub. A stub is tiny, but reading it still
-  // takes a disk request. So each stub counts as this many bytes toward `max_bytes`.
+  // takes a disk request. So up to this much of what it leaves out counts toward `max_bytes`.
   constexpr size_t kStubCostBytes = 16 << 10;
   size_t cost_bytes = 0;
   ReadPlan plan;
@@ -53,10 +53,11 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
       // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
       if (Position{entry.segment, entry.offset} >= durable_end) break;
       SCRIPTORIUM_ASSERT(log.LastIndexOf(at) >= entry.first_index, "every batch in the index has an entry");
-      const bool as_stub = as_stubs && entry.is_bulk;
+      const uint32_t stub_bytes =
+          as_stubs && entry.is_bulk ? std::max<uint32_t>(log.BodyOf(at).head_bytes, kStubBytes) : 0;
       const ReadPlan::Piece piece{sublog,      entry.first_index, entry.segment,  entry.offset,
-                                  entry.bytes, as_stub,           log.CountOf(at)};
-      cost_bytes += as_stub ? kStubCostBytes : entry.bytes;
+                                  entry.bytes, stub_bytes,        log.CountOf(at)};
+      cost_bytes += std::min<size_t>(entry.bytes, piece.read_bytes() + kStubCostBytes);
       if (!plan.pieces.empty() && cost_bytes > max_bytes) break;
       plan.pieces.push_back(piece);
       plan.bytes += piece.read_bytes();

@@ -20,13 +20,14 @@ struct ReadPlan {
     uint32_t segment;
     uint32_t offset;
     uint32_t bytes;
-    // If true, only the stub of a bulk batch is read, which is its first kStubBytes (format/batch.h). A bulk batch
-    // carries content for a data blob, such as part of an out-of-line value. Its stub says where the content belongs.
-    bool as_stub = false;
+    // If not 0, only this many bytes are read, and are returned as the stub of the batch (format/batch.h). The stub
+    // lacks the batch's content for a data blob, and says only where that content belongs.
+    uint32_t stub_bytes = 0;
     // The most entries to return from the batch. A truncation can remove entries that the batch on disk still contains.
     uint32_t count = UINT32_MAX;
 
-    uint32_t read_bytes() const { return as_stub ? kStubBytes : bytes; }
+    bool as_stub() const { return stub_bytes != 0; }
+    uint32_t read_bytes() const { return as_stub() ? stub_bytes : bytes; }
   };
   size_t bytes = 0;           // Size of the read's result.
   bool is_unstamped = false;  // If true, the returned batches say sublog 0, as they did before they were stored.

@@ -41,6 +41,8 @@ class Connection {
   // Why TLS has failed; empty if it has not.
   std::string tls_failure();
   uint64_t received_bytes() const { return received_bytes_; }
+  // Counts bytes that the peer has handed over in memory, so that the connection does not look silent.
+  void CountReceived(size_t bytes) { received_bytes_ += bytes; }
 
   // Sends a frame. Without TLS, only the bytes that the kernel does not accept immediately are copied to the outbox. If
   // a binary frame would make the outbox exceed its limit, aborts the connection and returns false. After a close

@@ -53,6 +53,16 @@ bool HasEntries(std::span<const uint8_t> section, uint64_t wanted) {
   return count == wanted && count >= call_end;
 }
 
+// True for a well-formed batch of commands, bulk data or synthetic load. A stub is not well-formed.
+bool IsWholeLoad(const BatchHeader& batch, std::span<const uint8_t> bytes) {
+  if (IsBulk(batch.kind)) return IsWholeBulk(batch, bytes);
+  if (batch.kind == kBatchWithBody) {
+    return batch.body.exists() && HasEntries(bytes.first(batch.body.head_bytes).subspan(kHeadEntriesOffset), batch.count);
+  }
+  return (batch.kind == kBatchCommand || batch.kind == kBatchSynthetic) &&
+         HasEntries(bytes.subspan(kBatchHeaderBytes, batch.content_bytes), batch.count);
+}
+
 }  // namespace
 
 FastPath::FastPath(const Grant& grant, Effects& effects)
@@ -127,11 +137,9 @@ std::optional<uint64_t> FastPath::TailAfter(std::span<const uint8_t> batches) co
     const Result<BatchHeader> parsed = ParseBatchHeader(batches);
     if (!parsed.ok()) return std::nullopt;
     const BatchHeader& batch = parsed.value();
-    if (batch.kind != kBatchCommand && batch.kind != kBatchSynthetic && !IsBulk(batch.kind)) return std::nullopt;
     if (batch.sublog != 0 || batch.term != state_.term || batch.timestamp_millis > kMaxInteger) return std::nullopt;
     if (batch.first_index != tail + 1) return std::nullopt;
-    const std::span<const uint8_t> entries = batches.subspan(kBatchHeaderBytes, batch.content_bytes);
-    if (IsBulk(batch.kind) ? !IsWholeBulk(batch, batches) : !HasEntries(entries, batch.count)) return std::nullopt;
+    if (!IsWholeLoad(batch, batches)) return std::nullopt;
     tail = batch.last_index();
     batches = batches.subspan(batch.bytes());
   }

@@ -71,6 +71,19 @@ FastPathThread::Revoked FastPathThread::Revoke(uint64_t sublog) {
   return revoked;
 }
 
+bool FastPathThread::Offer(uint64_t sublog, std::span<const uint8_t> frame) {
+  {
+    const std::lock_guard lock(mutex_);
+    const auto found = grants_.find(sublog);
+    if (found == grants_.end()) return false;
+    const uint64_t unfinished = found->second->rule.last_unfinished();
+    if (!found->second->TakeOffered(frame)) return false;
+    if (found->second->rule.last_unfinished() == unfinished) return true;
+  }
+  if (!has_offered_.exchange(true)) Wake();
+  return true;
+}
+
 std::vector<uint64_t> FastPathThread::HandedBack() {
   const std::lock_guard lock(mutex_);
   std::vector<uint64_t> sublogs;
@@ -142,7 +155,7 @@ void FastPathThread::Run() {
     const bool has_new = std::any_of(polled.begin(), polled.end(), [](const auto& it) { return !it->was_polled; });
     if (poll(watched.data(), watched.size(), has_new ? 0 : is_in_message ? kMaxPartialMillis : -1) < 0) continue;
     if (eventfd_t count; watched[0].revents != 0) eventfd_read(wake_descriptor_, &count);
-    bool has_taken = false;
+    bool has_taken = has_offered_.exchange(false);
     for (size_t at = 0; at < polled.size(); ++at) {
       Granted& granted = *polled[at];
       const bool is_readable = watched[kFirstLink + at].revents != 0;
@@ -178,6 +191,12 @@ bool FastPathThread::Granted::TakeFrames(bool is_readable) {
   if (reader.in_message() && !partial_since_millis_) partial_since_millis_ = now;
   if (is_refused || now - partial_since_millis_.value_or(now) >= kMaxPartialMillis) HandBack();
   return has_taken;
+}
+
+bool FastPathThread::Granted::TakeOffered(std::span<const uint8_t> frame) {
+  if (is_handed_back || link_->input() != Connection::State::kOpen || !rule.Take(frame, BootMillis())) return false;
+  link_->CountReceived(frame.size());
+  return true;
 }
 
 void FastPathThread::Granted::HandBack() {

@@ -16,6 +16,7 @@
 #ifndef SCRIPTORIUM_FAST_PATH_THREAD_H_
 #define SCRIPTORIUM_FAST_PATH_THREAD_H_
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -43,7 +44,7 @@ class FastPathThread final {
   explicit FastPathThread(std::function<void()> handed_back) : handed_back_(std::move(handed_back)) {}
   ~FastPathThread() { Stop(); }
 
-  // Only the owner of the links may call the next five methods.
+  // Only the owner of the links may call the next six methods.
 
   // Starts a grant for `sublog` that expires after `valid_millis`. Until Revoke(), the caller must not receive from the
   // link or change that sublog. The thread stamps the leader's batches with `sublog` (see Journal::Append()). It
@@ -56,6 +57,10 @@ class FastPathThread final {
   FastPath::Progress Renew(uint64_t sublog, double valid_millis, uint64_t headroom_bytes);
   // Ends a grant. After this returns, the thread neither appends to the sublog nor replies on its link.
   Revoked Revoke(uint64_t sublog);
+  // Passes a frame to the sublog's FastPath as if it had arrived on the link. A leader in this process thereby spares
+  // its own scribe the socket. Returns false if there is no grant, or FastPath refuses the frame. Nothing has changed
+  // then, and the leader must send the frame on the link.
+  bool Offer(uint64_t sublog, std::span<const uint8_t> frame);
   // Returns the sublogs whose links the thread has handed back, and whose grants have not been revoked yet.
   std::vector<uint64_t> HandedBack();
   // Ends the thread. Close the journal first: this thread submits some of the journal's disk writes, and the kernel may
@@ -75,6 +80,7 @@ class FastPathThread final {
         : rule(grant, *this), thread_(thread), sublog_(sublog), link_(std::move(link)) {}
 
     bool TakeFrames(bool is_readable);
+    bool TakeOffered(std::span<const uint8_t> frame);
     void HandBack();
     int descriptor() const { return link_->descriptor(); }
     bool is_in_message() const { return partial_since_millis_.has_value(); }
@@ -111,6 +117,7 @@ class FastPathThread final {
   uint64_t durable_write_sequence_ = 0;
   bool has_failed_ = false;  // True once the journal has failed.
   bool is_stopping_ = false;
+  std::atomic<bool> has_offered_{false};  // True if Offer() has appended records that the thread must submit.
 };
 
 }  // namespace scriptorium

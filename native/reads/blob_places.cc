@@ -8,9 +8,9 @@
 
 namespace scriptorium {
 
-void BlobPlaces::Reset(uint64_t blob, uint32_t own_blocks) {
+void BlobPlaces::Reset(uint64_t blob, uint32_t own_bytes) {
   copies_.erase(blob);
-  if (own_blocks > 0 && own_blocks <= kMaxBlobBlocks) copies_[blob].own_blocks = own_blocks;
+  if (own_bytes > 0 && own_bytes <= kMaxBlobBlocks * kBlobBlockBytes) copies_[blob].own_bytes = own_bytes;
 }
 
 void BlobPlaces::Add(uint64_t blob, const Run& run) {
@@ -25,7 +25,8 @@ void BlobPlaces::Add(uint64_t blob, const Run& run) {
 std::optional<BlobPlace> BlobPlaces::Find(uint64_t blob, uint32_t block) const {
   const auto found = copies_.find(blob);
   if (found == copies_.end()) return std::nullopt;
-  const auto& [own_blocks, runs] = found->second;
+  const auto& [own_bytes, runs] = found->second;
+  const uint32_t own_blocks = (own_bytes + kBlobBlockBytes - 1) / kBlobBlockBytes;
   if (block < own_blocks) return BlobPlace{{false, blob, shard_}, 0, 0, own_blocks, SaltOf(blob, false)};
   const auto after = std::partition_point(runs.begin(), runs.end(), [&](const Run& run) { return run.block <= block; });
   if (after == runs.begin()) return std::nullopt;
@@ -45,6 +46,9 @@ bool BlobPlaces::Has(const BlobRequest& request) const {
       const std::optional<BlobPlace> place = Find(range.blob, block);
       if (!place) return false;
       block = place->end();
+      // The last block of the blob's own file may be padded with zeros, in place of bytes that have arrived later.
+      const uint32_t needed_end = std::min(block * kBlobBlockBytes, range.end() * kBlobBlockBytes - range.unneeded_bytes);
+      if (!place->file.is_segment && needed_end > copies_.at(range.blob).own_bytes) return false;
     }
   }
   return true;

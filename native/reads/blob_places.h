@@ -41,7 +41,8 @@ struct BlobPlace {
 // The places of one shard.
 class BlobPlaces {
  public:
-  // The blocks of a blob that arrived in one log entry, and lie in a segment of the journal.
+  // Whole blocks of a blob that arrived in one batch, and lie in a segment of the journal. The event loop serves the
+  // bytes of a batch that begins or ends inside a block.
   struct Run {
     uint32_t block;
     uint32_t blocks;
@@ -52,8 +53,8 @@ class BlobPlaces {
   explicit BlobPlaces(const std::array<uint8_t, 16>& cluster_id, uint64_t shard = 0)
       : cluster_id_(cluster_id), shard_(shard) {}
 
-  // Forgets all runs of `blob`, and records that its first `own_blocks` blocks lie in its own file.
-  void Reset(uint64_t blob, uint32_t own_blocks);
+  // Forgets all runs of `blob`, and records that its first `own_bytes` lie in its own file.
+  void Reset(uint64_t blob, uint32_t own_bytes);
   void Clear() { copies_.clear(); }
   // Records a run, which replaces the runs that it overlaps. Reset() and Add() ignore a place that no data blob can
   // have, because the numbers come from the disk.
@@ -62,12 +63,12 @@ class BlobPlaces {
   std::optional<BlobPlace> Find(uint64_t blob, uint32_t block) const;
   // True if `place`, which Find() has returned for `blob`, is still where its blocks lie.
   bool IsCurrent(uint64_t blob, const BlobPlace& place) const;
-  // True if every block of `request` has a place.
+  // True if every block of `request` has a place, and that place has all bytes that the reader needs.
   bool Has(const BlobRequest& request) const;
 
  private:
   struct Copy {
-    uint32_t own_blocks = 0;
+    uint32_t own_bytes = 0;
     std::vector<Run> runs;  // Sorted by their first block. They do not overlap.
   };
 

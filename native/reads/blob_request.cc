@@ -31,18 +31,22 @@ bool ParseReadRanges(std::span<const uint8_t> fields, const TokenCheck& check, B
     const uint64_t block = offset / kBlobBlockBytes;
     const uint64_t end = RoundUp(offset + length, kBlobBlockBytes) / kBlobBlockBytes;
     if (blob > kMaxInteger || length == 0 || end > kMaxBlobBlocks) return false;
-    request->ranges.push_back({blob, static_cast<uint32_t>(block), static_cast<uint32_t>(end - block)});
+    request->ranges.push_back({blob, static_cast<uint32_t>(block), static_cast<uint32_t>(end - block),
+                               static_cast<uint32_t>(end * kBlobBlockBytes - offset - length)});
     request->blocks += request->ranges.back().blocks;
     if (request->blocks > kMaxRequestBlocks) return false;
   }
   return check(fields.first(ranges_end), fields.last(kMacBytes));
 }
 
-// The fields of `readBlob` for a data blob are: u8 0, u64 data blob, u32 first block, u32 number of blocks. A request
-// for a snapshot or a bundle begins with 1. It is left to the event loop, which keeps the object from being dropped.
+// The fields of `readBlob` for a data blob are: u8 0, u64 data blob, u32 first block, u32 number of blocks, and
+// optionally u16 unneeded bytes. A request for a snapshot or a bundle begins with 1. It is left to the event loop,
+// which keeps the object from being dropped.
 bool ParseReadBlob(std::span<const uint8_t> fields, BlobRequest* request) {
-  if (fields.size() != 17 || fields[0] != 0) return false;
-  const BlockRange range{Load<uint64_t>(&fields[1]), Load<uint32_t>(&fields[9]), Load<uint32_t>(&fields[13])};
+  if ((fields.size() != 17 && fields.size() != 19) || fields[0] != 0) return false;
+  const BlockRange range{Load<uint64_t>(&fields[1]), Load<uint32_t>(&fields[9]), Load<uint32_t>(&fields[13]),
+                         fields.size() == 19 ? Load<uint16_t>(&fields[17]) : 0u};
+  if (range.unneeded_bytes >= kBlobBlockBytes) return false;
   if (range.blob > kMaxInteger || range.blocks == 0 || range.blocks > kMaxRequestBlocks) return false;
   if (range.block > kMaxBlobBlocks - range.blocks) return false;
   request->ranges.push_back(range);

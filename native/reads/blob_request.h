@@ -25,6 +25,7 @@ struct BlockRange {
   uint64_t blob;
   uint32_t block;
   uint32_t blocks;
+  uint32_t unneeded_bytes = 0;  // How many bytes at the end of the last block the reader does not need.
   uint32_t end() const { return block + blocks; }
 };
 

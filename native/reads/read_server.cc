@@ -82,9 +82,9 @@ const std::shared_ptr<ReadServer::Shard>& ReadServer::ShardOf(uint64_t shard) {
   return found;
 }
 
-void ReadServer::ResetBlob(uint64_t shard, uint64_t blob, uint32_t own_blocks) {
+void ReadServer::ResetBlob(uint64_t shard, uint64_t blob, uint32_t own_bytes) {
   const std::lock_guard lock(mutex_);
-  ShardOf(shard)->places.Reset(blob, own_blocks);
+  ShardOf(shard)->places.Reset(blob, own_bytes);
 }
 
 void ReadServer::AddRun(uint64_t shard, uint64_t blob, const BlobPlaces::Run& run) {

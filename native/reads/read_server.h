@@ -109,7 +109,7 @@ class ReadServer {
   void Stop();
 
   // See BlobPlaces.
-  void ResetBlob(uint64_t shard, uint64_t blob, uint32_t own_blocks);
+  void ResetBlob(uint64_t shard, uint64_t blob, uint32_t own_bytes);
   void AddRun(uint64_t shard, uint64_t blob, const BlobPlaces::Run& run);
   // Accepts read tokens that were signed with `key`, until `until_millis` on the boot clock.
   void AddKey(uint64_t shard, Bytes key, double until_millis);

@@ -38,7 +38,7 @@ class Scribe {
   explicit Scribe(size_t max_memory_bytes = 64 << 20, double stalled_millis = 1e9)
       : server({MakeDirectory(), kBlobCluster, IsFakeMac, max_memory_bytes, stalled_millis}) {
     Write(kOwnName, StoredBlocks(kOwn, false));
-    server.ResetBlob(0, 1, kOwn.blocks);
+    server.ResetBlob(0, 1, kOwn.blocks * kBlobBlockBytes);
     Frame segment;
     for (const BlockRange& run : kRuns) {
       segment.resize(segment.size() + 123);
@@ -181,7 +181,7 @@ TEST("a link reads only the blobs of its own shard, from that shard's folder, wi
   const uint8_t key_of_12[] = {12};
   std::filesystem::create_directory(scribe.PathOf("blobs/12"));
   scribe.Write("blobs/12/0000000000000001.blob", StoredBlocks({1, 0, 3}, false));
-  scribe.server.ResetBlob(12, 1, 3);
+  scribe.server.ResetBlob(12, 1, 3 * kBlobBlockBytes);
   scribe.server.AddKey(12, key_of_12, BootMillis() + 1e9);
   Reader first(scribe);
   Reader twelfth(scribe, kAllRights, 12);
@@ -243,7 +243,7 @@ TEST("while a blob is dropped and replaced, each request gets the right blocks o
     const uint32_t blocks = round % 4 == 3 ? 50 : 60;
     scribe.Write(Scribe::kOwnName, StoredBlocks({round % 4 == 0 ? 3u : 1u, 0, blocks}, false));
     if (round % 4 == 1) std::filesystem::remove(scribe.PathOf(Scribe::kOwnName));
-    scribe.server.ResetBlob(0, 1, round % 4 == 1 ? 0 : blocks);
+    scribe.server.ResetBlob(0, 1, round % 4 == 1 ? 0 : blocks * kBlobBlockBytes);
     for (int left = 4; left > 0; --left) {
       const std::optional<Frame> reply = reader.Next();
       CHECK(!reply || IsReplyWith(*reply, round, ranges));

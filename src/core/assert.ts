@@ -12,6 +12,8 @@ type FailureHandler = (error: Error) => void;
 
 /** One handler for each server that runs in this thread. */
 const failureHandlers = new Set<FailureHandler>();
+/** Stands in for all of them during `withOwnFailures`. */
+let ownHandler: FailureHandler | null = null;
 
 /**
  * If `condition` is false, stops every server in this thread and throws an error named `InvariantError`. `invariant`
@@ -30,14 +32,27 @@ export function onAssertionFailure(handler: FailureHandler): () => void {
   return () => void failureHandlers.delete(handler);
 }
 
+/**
+ * Runs `work`, which touches no state of a server. A failed assertion in it calls `handler`, and stops no server.
+ */
+export function withOwnFailures<Result>(handler: FailureHandler, work: () => Result): Result {
+  const outer = ownHandler;
+  ownHandler = handler;
+  try {
+    return work();
+  } finally {
+    ownHandler = outer;
+  }
+}
+
 function fail(invariant: string): never {
   const error = new Error(
     `internal check failed: "${invariant}". This is a bug in Scriptorium. A server stops here to protect its data; ` +
       'no acknowledged write is lost. Start it again, and report this message with its stack trace.',
   );
   error.name = 'InvariantError';
-  const handlers = [...failureHandlers];
-  failureHandlers.clear();
+  const handlers = ownHandler === null ? [...failureHandlers] : [ownHandler];
+  if (ownHandler === null) failureHandlers.clear();
   for (const handler of handlers) {
     try {
       handler(error);

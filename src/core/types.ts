@@ -40,12 +40,12 @@ export const FIRST_TERM: Term = 1;
 /**
  * What the entries of a batch are.
  * - `noop`: the first entry of a leader's term, or the entries of an index jump after a restore.
- * - `command`: commands for the state machine.
+ * - `command`: commands for the state machine. The batch may have a body: their out-of-line values, for the scribes.
  * - `configuration`: the scribes and their quorums.
  * - `skip`: an operator's order to all state machines not to apply a certain earlier entry (R33).
  * - `codeUpgrade`: an order to run the state machine with different code from this entry on.
  * - `synthetic`: the load of a benchmark, or a `ReplayNote`. No state machine sees these entries.
- * - `outOfLineValue`: a part of the out-of-line value of a later command (see `isBulk`).
+ * - `outOfLineValue`: a piece of a later command's out-of-line value that is too large for a body (see `isBulk`).
  */
 export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | 'outOfLineValue';
 
@@ -184,13 +184,13 @@ export interface Batch {
   readonly restored?: RestoreMark;
   /** Set in a synthetic batch that holds a replay note. */
   readonly note?: ReplayNote;
-  /** Set in a bulk batch: where in a data blob its content belongs. */
+  /** Set in a bulk batch, and in a batch with a body: where in a data blob that content belongs. */
   readonly place?: DataBlobRange;
-  /** A copy of this batch without the content. Learners are sent the copy. Set in a bulk batch that has content. */
+  /** A copy of this batch without the content. Learners are sent the copy. Set if the batch has such content. */
   readonly stub?: Batch;
 }
 
-/** True for a stub: a bulk batch whose content is left out. A scribe must never be sent a stub. */
+/** True for a stub: a batch whose content for a data blob is left out. A scribe must never be sent a stub. */
 export const isStub = ({ place, stub }: Batch): boolean =>
   place !== undefined && place.length > 0 && stub === undefined;
 

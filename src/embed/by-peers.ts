@@ -82,6 +82,7 @@ export interface WorkerPlace extends Place {
   readonly scribes: readonly string[];
   /** The scribe's directory, if the process has a scribe. */
   readonly directory?: string | undefined;
+  readonly ownScribe?: () => ScribeNode['shortcut'] | undefined;
 }
 
 /** The directory of the scribe, and the caller's function that starts the scribe. */
@@ -567,7 +568,8 @@ export class Servers {
     if (machines !== undefined) this.#port ??= await openSharedPort(listen, 'worker');
     const directory = this.#plan.scribe?.directory;
     const place = { ...listen, advertise: this.address, workerId: id, clusterId, scribes, directory };
-    const worker = await start({ ...place, listedPeers: this.#listedPeers, share: this.#port?.worker, tls });
+    const ownScribe = () => this.scribe?.shortcut;
+    const worker = await start({ ...place, listedPeers: this.#listedPeers, ownScribe, share: this.#port?.worker, tls });
     this.worker = worker;
     this.security = tls;
     void worker.failed.then(this.#fail);

@@ -17,6 +17,7 @@ import {
   type Frame,
   FrameReader,
   FrameWriter,
+  HAS_VALUE,
   type Item,
   isFrame,
   MAY_ABORT,
@@ -109,7 +110,7 @@ export class Callee<Target extends CallTarget = CallTarget> {
    */
   #write(item: Received): void {
     const { id, flags, count } = item;
-    const commands = new EncodedCommands(item.bytes, count);
+    const commands = flags & HAS_VALUE ? EncodedCommands.ofValued(item.bytes) : new EncodedCommands(item.bytes, count);
     const options = this.#optionsOf(item);
     const recipient: Recipient<Proposed> = {
       resolve: ({ firstIndex, results }) => {

@@ -42,7 +42,7 @@ async function start(options: NodeOptions<MachineType, NamedMachines>): Promise<
   const expected = machine === undefined ? null : expectedOf(machine);
   const spawn = async (): Promise<NodeThread> => new NodeThread(settings, expected, log);
   const prepare = async () => ({
-    source: machine === undefined ? null : await sourceOf(machine, secrets, machineSettings),
+    source: expected && { ...(await sourceOf(machine, secrets, machineSettings)), isInline: expected.isInline },
     served: hasMachines ? await (await retry(importOptions)).servedMachinesOf(machines, secrets) : [],
     handles: hasMachines ? await retry(importHandles) : undefined,
     ...(await retry(importNode)),

@@ -13,13 +13,12 @@ import { asBuffer } from '../base/bytes.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, FUNCTION, optionsCheck, SIGNAL } from '../base/options.ts';
-import { checkBytes, checkCommand, checkOutOfLineValue } from '../node/client/commands.ts';
+import { checkBytes } from '../node/client/commands.ts';
 import {
   type Applied,
   type AppliedBatch,
   type CallOptions,
   checkCallOptions,
-  checkProposeOptions,
   type LogService,
   type OutOfLineOptions,
   type ProposeOptions,
@@ -140,7 +139,6 @@ export class MachineHandle<
   }
 
   propose(command: Uint8Array, options?: OutOfLineOptions): Promise<Applied> {
-    if (options?.outOfLineValue !== undefined) return this.#proposeWithOutOfLineValue(command, options);
     return this.#thread.caller.proposer.propose(command, options);
   }
 
@@ -271,19 +269,6 @@ export class MachineHandle<
     this.#whyEnded ??= why;
     this.codeCheck?.stop();
     this.#deployWaits.stop(this.#whyEnded);
-  }
-
-  async #proposeWithOutOfLineValue(
-    command: Uint8Array,
-    { outOfLineValue, ...all }: OutOfLineOptions,
-  ): Promise<Applied> {
-    checkProposeOptions(all);
-    checkCommand(command);
-    checkOutOfLineValue(outOfLineValue);
-    const { evenIfFull = false, ...options } = all;
-    const applied = this.#thread.caller.proposeOutOfLine(command, outOfLineValue, evenIfFull, options);
-    const { index, result } = (await applied) as Applied;
-    return { index, result: asBuffer(result) };
   }
 
   get #ownTerm(): number | null {

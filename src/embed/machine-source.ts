@@ -26,6 +26,8 @@ export const typedCodeOf = ({ bundle }: Pick<MachineSource, 'bundle'>): string |
 /** What a node can know of its state machine without bundling it. This only decides what is loaded in advance. */
 export interface ExpectedMachine extends Pick<PoolOptions, 'resourceLimits'> {
   readonly isTyped: boolean;
+  /** True if the machine runs in the node's thread: it is no code of the user's, and has no limits of its own. */
+  readonly isInline: boolean;
 }
 
 function optionsOf(machine: unknown): MachineOptions {
@@ -33,11 +35,16 @@ function optionsOf(machine: unknown): MachineOptions {
   return (hasOptions ? machine : { module: machine }) as MachineOptions;
 }
 
+const isNamedLogs = ({ name, version }: MachineOptions): boolean =>
+  name === NAMED_LOGS.name && version === NAMED_LOGS.version;
+
 export function expectedOf(machine: unknown): ExpectedMachine {
-  const { module, resourceLimits } = optionsOf(machine);
+  const options = optionsOf(machine);
+  const { module, resourceLimits } = options;
   const { text } = Object(module) as Partial<Bundle>; // a built machine has its text
   return {
     resourceLimits,
+    isInline: isNamedLogs(options) && resourceLimits === undefined,
     isTyped: typeof module === 'function' || (typeof text === 'string' && markedVersion(text) > 0),
   };
 }
@@ -58,8 +65,7 @@ export async function sourceOf(machine: unknown, secrets?: unknown, settings?: u
     throw new ScriptoriumError('BAD_OPTION', `the state machine "${options.name}" takes no settings; leave them out`);
   // NAMED_LOGS finds its module relative to its own file. If the application has bundled a copy of NAMED_LOGS, that
   // copy has a wrong module URL. So use the URL from the installed package.
-  if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
-    return { ...options, module: NAMED_LOGS.module };
+  if (isNamedLogs(options)) return { ...options, module: NAMED_LOGS.module };
   if (options.version !== undefined && options.module instanceof URL) return options;
   const { releaseOf } = await retry(importRelease);
   const release = await releaseOf(options.module, settings);

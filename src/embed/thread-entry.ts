@@ -16,7 +16,7 @@ import type { ThreadData } from './node-thread.ts';
 const { expected } = workerData as ThreadData;
 
 function startMachineThread(): void {
-  if (expected !== null) startThreadEarly(expected, expected.isTyped ? 'scriptorium/machine' : null);
+  if (expected?.isInline === false) startThreadEarly(expected, expected.isTyped ? 'scriptorium/machine' : null);
 }
 
 setEnvironmentData(SHARES_PROCESS, true);

@@ -29,12 +29,6 @@ export interface WorkerContext<Target extends CallTarget = CallTarget> {
   ready(): Promise<void>;
 }
 
-export interface OutOfLineInput {
-  readonly command: Uint8Array;
-  readonly outOfLineValue: Uint8Array;
-  readonly evenIfFull: boolean;
-}
-
 export const WORKER_REQUESTS = {
   ready: ({ ready }: WorkerContext, _: null) => ready(),
 
@@ -49,12 +43,6 @@ export const WORKER_REQUESTS = {
     servers.worker?.alarms.raise(FAILING_LEADER_TASK, 'a task passed to `whileLeader` has failed', {
       cause,
       forMillis: 30_000,
-    }),
-
-  proposeOutOfLine: ({ withWorker }: WorkerContext, { command, ...rest }: OutOfLineInput) =>
-    withWorker(async (worker, options) => {
-      const { index, result } = await worker.propose(command, { ...options, ...rest });
-      return { index, result: new Uint8Array(result) }; // copied, since cloning a view would clone its entire buffer
     }),
 
   readRanges: ({ withWorker }: WorkerContext, readToken: Uint8Array) =>

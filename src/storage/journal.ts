@@ -276,11 +276,29 @@ export class Journal {
   }
 
   /**
-   * Returns the location of the first bulk batch (wire/batch/bulk.ts) in this range of entries, even if that batch is
-   * not durable yet.
+   * Returns the locations of the first `maxCount` batches in this range of entries that have a body (wire/batch/body.ts)
+   * or are bulk batches (wire/batch/bulk.ts), even if they are not durable yet. Does not read the disk.
    */
-  findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined {
-    return translateErrors(() => this.#native.findBulk(sublog, fromIndex, toIndex));
+  findBulk(sublog: number, fromIndex: number, toIndex: number, maxCount: number): BatchLocation[] {
+    const numbers = translateErrors(() => this.#native.findBulk(sublog, fromIndex, toIndex, maxCount));
+    const found: BatchLocation[] = [];
+    for (let at = 0; at < numbers.length; )
+      found.push({
+        firstIndex: numbers[at++]!,
+        lastIndex: numbers[at++]!,
+        segment: numbers[at++]!,
+        position: numbers[at++]!,
+        headBytes: numbers[at++]!,
+        dataBlob: numbers[at++]!,
+        offset: numbers[at++]!,
+        length: numbers[at++]!,
+      });
+    return found;
+  }
+
+  /** Passes a frame of the log's leader to the fast path, in place of its link. Returns false if it was not taken. */
+  offerToFastPath(sublog: number, frame: Uint8Array): boolean {
+    return this.#native.offerToFastPath(sublog, frame);
   }
 
   /**

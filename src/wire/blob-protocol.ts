@@ -4,7 +4,7 @@
  * chunk of snapshots (snapshot-index.ts). Blobs are sent in *pieces*: runs of blocks with their checksums (blob.ts).
  */
 
-import { BLOB_ID, MAX_PIECE_BLOCKS } from './blob.ts';
+import { BLOB_BLOCK_BYTES, BLOB_ID, MAX_PIECE_BLOCKS } from './blob.ts';
 import { badFrame } from './byte-reader.ts';
 import {
   bytes,
@@ -14,6 +14,7 @@ import {
   list,
   nullable,
   struct,
+  trailing,
   type UnionOf,
   u8,
   u16,
@@ -99,6 +100,8 @@ const NEW_BLOB = union(choice(['dataBlob', 'snapshot', 'bundle', 'chunk']), {
   dataBlob: struct({
     id: u64,
     size: u32.refuse('a data blob beyond its limits', (size) => size === 0 || size > MAX_DATA_BLOB_BYTES),
+    /** Set for a copy of a data blob that ends inside a block. Any other is stored with its padding. Since protocol 21. */
+    isExact: trailing(flag, undefined),
   }),
   snapshot: struct({}),
   bundle: struct({}),
@@ -115,6 +118,7 @@ const LISTED_DATA_BLOB = struct({ id: u64, size: u32, isWhole: flag, lastIndex: 
  */
 const ARCHIVE_REPORT = struct({ url: ARCHIVE_URL, index: u64 });
 const PIECE_BLOCKS = u32.refuse('a piece beyond its limits', (blocks) => blocks === 0 || blocks > MAX_PIECE_BLOCKS);
+const UNNEEDED_BYTES = u16.refuse('a whole block that is not needed', (bytes) => bytes >= BLOB_BLOCK_BYTES);
 
 export const BLOB_CALLS = {
   /**
@@ -124,7 +128,13 @@ export const BLOB_CALLS = {
   beginBlob: struct({ upload: u64, blob: NEW_BLOB }),
   writeBlob: struct({ upload: u64, block: u32, ...PIECE }),
   completeBlob: struct({ upload: u64, descriptor: nullable(DESCRIPTOR) }),
-  readBlob: struct({ id: BLOB_ID, block: u32, blocks: PIECE_BLOCKS }),
+  /** The fields are those of a `BlockRange`. Protocol 20 lacks `unneededBytes`. */
+  readBlob: struct({
+    id: BLOB_ID,
+    block: u32,
+    blocks: PIECE_BLOCKS,
+    unneededBytes: trailing(UNNEEDED_BYTES, undefined),
+  }),
   /** Asks for the key with which a worker signs read tokens for this scribe (read-token.ts). */
   askReadTokenKey: struct({}),
   /** Reads ranges of data blobs with a read token. */

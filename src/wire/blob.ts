@@ -11,6 +11,7 @@
 import { sumBlocks } from '../base/addon/portable.ts';
 import { asBuffer, copyInto } from '../base/bytes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
+import type { DataBlobRange } from '../core/types.ts';
 import { u32At } from './byte-reader.ts';
 import { ByteWriter, putU32 } from './byte-writer.ts';
 import { custom, u64 } from './codec.ts';
@@ -44,6 +45,11 @@ export interface BlockRange {
   readonly id: BlobId;
   readonly block: number;
   readonly blocks: number;
+  /**
+   * How many bytes at the end of the last block the reader does not need; 0 if absent. A data blob may end inside a
+   * block, and may grow later. A scribe serves such a block only if its copy has all the bytes that are needed.
+   */
+  readonly unneededBytes?: number;
 }
 
 /** Whole blocks in `data`, and the u32 checksum of each block in `sums`. */
@@ -54,6 +60,17 @@ export interface Piece {
 export type Pieces = AsyncIterable<Piece> | Iterable<Piece>;
 
 export const blocksIn = (bytes: number): number => Math.ceil(bytes / BLOB_BLOCK_BYTES);
+/** Returns the blocks that hold the bytes of a blob from `start` up to `end`. */
+export function blocksBetween(id: BlobId, start: number, end: number): BlockRange {
+  const block = Math.floor(start / BLOB_BLOCK_BYTES);
+  const unneededBytes = blocksIn(end) * BLOB_BLOCK_BYTES - end;
+  // A snapshot or a bundle is stored with the padding of its last block.
+  const isShort = typeof id === 'number' && unneededBytes > 0;
+  return { id, block, blocks: blocksIn(end) - block, ...(isShort && { unneededBytes }) };
+}
+/** Returns the offset in the blob at which the bytes end that the reader of `range` needs. */
+export const neededEndOf = ({ block, blocks, unneededBytes = 0 }: BlockRange): number =>
+  (block + blocks) * BLOB_BLOCK_BYTES - unneededBytes;
 export const pieceBytesOf = (blocks: number): number => blocks * (BLOB_BLOCK_BYTES + SUM_BYTES);
 export const blocksOfAll = (ranges: readonly BlockRange[]): number => ranges.reduce((sum, it) => sum + it.blocks, 0);
 export const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);
@@ -112,14 +129,32 @@ export function* piecesOf(bytes: Uint8Array): Generator<Piece, void> {
  * salt depends on the blob, the block's number and the cluster, so a block that is stored in the wrong place fails its
  * check.
  * @param block - The number of the block that the first checksum belongs to.
- * @param clusterId - Omit it for checksums that go into the log, because a restore copies the log to a cluster with
- * another id.
  */
-export function toggleSalt(sums: Uint8Array, id: BlobId, block: number, clusterId?: string): void {
+export function toggleSalt(sums: Uint8Array, id: BlobId, block: number, clusterId: string): void {
+  toggle(sums, saltOf(id, clusterId), block);
+}
+
+/** The salt of the data blob whose parts were summed last. Most batches go on with the data blob of the one before. */
+let lastSalt = { dataBlob: -1, salt: 0 };
+
+/**
+ * Like `toggleSalt`, for the checksums in a batch of the log. They cover parts of 4 KiB from the byte `offset` of the
+ * data blob on, which may lie inside a block. The salt lacks the cluster, because a restore copies the log to a cluster
+ * with another id.
+ */
+export function toggleSaltOfParts(sums: Uint8Array, { dataBlob, offset }: Omit<DataBlobRange, 'length'>): void {
+  if (lastSalt.dataBlob !== dataBlob) lastSalt = { dataBlob, salt: saltOf(dataBlob) };
+  toggle(sums, lastSalt.salt ^ ((offset % BLOB_BLOCK_BYTES) << 16), Math.floor(offset / BLOB_BLOCK_BYTES));
+}
+
+function saltOf(id: BlobId, clusterId?: string): number {
   const name = new ByteWriter(64);
   BLOB_ID.write(name, id);
   if (clusterId !== undefined) name.hex128(clusterId);
-  const salt = name.checksum(0);
+  return name.checksum(0);
+}
+
+function toggle(sums: Uint8Array, salt: number, block: number): void {
   for (let at = 0; at < sums.length; at += SUM_BYTES)
     putU32(sums, at, u32At(sums, at) ^ salt ^ (block + at / SUM_BYTES));
 }

@@ -4,6 +4,7 @@
  */
 
 import { crc32c } from '../base/addon/portable.ts';
+import { copyInto } from '../base/bytes.ts';
 import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
@@ -115,7 +116,7 @@ export class ByteWriter {
   /** Writes the bytes without a length before them. */
   raw(bytes: Uint8Array): void {
     const offset = this.#advance(bytes.length);
-    this.#bytes.set(bytes, offset);
+    copyInto(this.#bytes, offset, bytes);
   }
 
   /** Overwrites four bytes, for a length that was not known when they were written. */

@@ -11,8 +11,9 @@ import { MAX_SETTINGS_BYTES } from '../base/machine-settings.ts';
 import { MAX_FRAME_BYTES, MAX_OUT_OF_LINE_BYTES } from '../core/limits.ts';
 import type { Index } from '../core/types.ts';
 import { MAX_SECTION_BYTES } from './batch/batch.ts';
-import type { OutOfLineValue } from './batch/bulk.ts';
+import { OUT_OF_LINE_PIECE_BYTES } from './batch/bulk.ts';
 import { countEntries } from './batch/entries.ts';
+import { encodePieces } from './blob.ts';
 import { BLOB_ANSWERS, BLOB_CALLS, PIECE } from './blob-protocol.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import {
@@ -45,6 +46,7 @@ import {
   readHead,
   startFrame,
 } from './frame.ts';
+import { PROTOCOL_WITH_BODIES } from './handshake.ts';
 import { MANIFEST } from './snapshot.ts';
 import { MAX_CODE_BYTES, parseCode } from './thrown-error.ts';
 
@@ -79,6 +81,12 @@ export interface ProposeRequest {
  */
 interface SyntheticRequest extends Omit<ProposeRequest, 'kind'> {
   readonly kind: 'proposeSynthetic';
+}
+
+/** Proposes one command, whose out-of-line value has at most OUT_OF_LINE_PIECE_BYTES. Since protocol 21. */
+interface BodyRequest extends Omit<ProposeRequest, 'kind' | 'count'> {
+  readonly kind: 'proposeWithBody';
+  readonly value: Uint8Array;
 }
 
 /** Reply to a proposal after all its entries are committed and applied. `results` has the format of results.ts. */
@@ -205,7 +213,7 @@ const CALLS = {
    * by a `proposeOutOfLine` that carries the last piece. All have the same request number.
    */
   outOfLinePiece: struct(PIECE),
-  /** Proposes one command with an out-of-line value. The reply is `proposed`. */
+  /** Proposes one command with an out-of-line value that `proposeWithBody` cannot carry. The reply is `proposed`. */
   proposeOutOfLine: struct({
     deadlineMillis: u32,
     evenIfFull: flag,
@@ -257,7 +265,7 @@ const ANSWERS = {
 type Numbered<Message> = Message & { readonly request: number };
 export type ClientCall = UnionOf<typeof CALLS>;
 export type ClientAnswer = UnionOf<typeof ANSWERS> | ProposeReply | QueryReply;
-export type ClientRequest = Numbered<ClientCall> | ProposeRequest | SyntheticRequest | QueryRequest;
+export type ClientRequest = Numbered<ClientCall> | ProposeRequest | BodyRequest | SyntheticRequest | QueryRequest;
 export type ClientReply = Numbered<ClientAnswer>;
 export type Failure = Extract<ClientReply, { kind: 'failure' }>;
 
@@ -276,6 +284,16 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
       writer.raw(message.section);
       return finishFrame(writer);
     }
+    case 'proposeWithBody': {
+      const { request, section, value } = message;
+      const writer = start(FRAME_TYPES.proposeWithBody, request, section.length + value.length, memory);
+      writer.u32(message.deadlineMillis);
+      writer.u8(message.evenIfFull ? 1 : 0);
+      writer.u32(section.length);
+      writer.raw(section);
+      writer.raw(value);
+      return finishFrame(writer);
+    }
     case 'query': {
       const writer = start(FRAME_TYPES.query, message.request, message.query.length, memory);
       writer.u32(message.deadlineMillis);
@@ -288,22 +306,27 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
 }
 
 /**
- * Encodes the proposal of one command with an out-of-line value. Returns one frame for each piece of the value.
- * @param hasHeadroom Set this if there is free memory in front of each piece, with room for the frame's whole head.
- *   The head is then written there, so that the pieces need not be copied.
+ * Encodes the proposal of one command with an out-of-line value, for a link with the given `protocol`. That takes one
+ * frame, or else one for each piece of the value.
+ * @param memory See `encodeRequest`. It is used if the proposal takes one frame, and must have room for the value too.
  */
 export function encodeWithOutOfLineValue(
   { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,
-  { length, pieces }: OutOfLineValue,
-  hasHeadroom?: true,
+  value: Uint8Array,
+  protocol: number,
+  memory?: Buffer,
 ): Uint8Array[] {
-  const last = { kind: 'proposeOutOfLine', deadlineMillis, evenIfFull, outOfLineBytes: length, section } as const;
-  return pieces.map((piece, position) =>
+  if (protocol >= PROTOCOL_WITH_BODIES && value.length <= OUT_OF_LINE_PIECE_BYTES)
+    return [encodeRequest({ kind: 'proposeWithBody', request, deadlineMillis, evenIfFull, section, value }, memory)];
+  const last = { kind: 'proposeOutOfLine', deadlineMillis, evenIfFull, outOfLineBytes: value.length, section } as const;
+  const headroom = PROPOSAL_HEAD_BYTES + section.length;
+  const withHeadroom = (bytes: number): Uint8Array => Buffer.allocUnsafe(headroom + bytes).subarray(headroom);
+  return [...encodePieces([value], OUT_OF_LINE_PIECE_BYTES, withHeadroom)].map((piece, position, { length }) =>
     encodeRequest({
       request,
       piece,
-      ...(position < pieces.length - 1 ? { kind: 'outOfLinePiece' } : last),
-      ...(hasHeadroom && { hasHeadroom }),
+      hasHeadroom: true,
+      ...(position < length - 1 ? { kind: 'outOfLinePiece' } : last),
     }),
   );
 }
@@ -357,6 +380,16 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
         count,
         section,
       };
+    }
+    case FRAME_TYPES.proposeWithBody: {
+      const deadlineMillis = head.u32();
+      const evenIfFull = head.flag();
+      const section = head.raw(head.u32());
+      const value = head.rest();
+      if (countEntries(section) !== 1) throw badFrame('an out-of-line value without exactly one command');
+      if (value.length === 0 || value.length > OUT_OF_LINE_PIECE_BYTES)
+        throw badFrame('a body that is empty or too large');
+      return { kind: 'proposeWithBody', request, deadlineMillis, evenIfFull, section, value };
     }
     case FRAME_TYPES.query:
       return { kind: 'query', request, deadlineMillis: head.u32(), query: head.rest() };

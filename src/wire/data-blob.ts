@@ -2,12 +2,12 @@
  * Types, limits and helpers for data blobs. A data blob is a blob (blob.ts) with data that a state machine refers to
  * but does not hold in memory. It holds one of two things:
  * - data that a service stored all at once, such as older records of many named logs;
- * - the out-of-line values of a range of log entries. Each value begins at a block boundary.
+ * - the out-of-line values of a range of log entries, one behind the other.
  *
  * A log entry creates ("opens") a data blob. The index of that entry is the data blob's id.
  */
 import type { DataBlobRange } from '../core/types.ts';
-import { BLOB_BLOCK_BYTES, type BlockRange, blocksIn, type Pieces } from './blob.ts';
+import { BLOB_BLOCK_BYTES, type BlockRange, blocksBetween, type Pieces } from './blob.ts';
 import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
 /** The maximum size of one data blob: 64 MiB. */
@@ -60,10 +60,8 @@ export function deadBy({
   return (id) => id <= through && !kept.has(id);
 }
 
-export function blocksTouchedBy({ dataBlob, offset, length }: DataBlobRange): BlockRange {
-  const block = Math.floor(offset / BLOB_BLOCK_BYTES);
-  return { id: dataBlob, block, blocks: blocksIn(offset + length) - block };
-}
+export const blocksTouchedBy = ({ dataBlob, offset, length }: DataBlobRange): BlockRange =>
+  blocksBetween(dataBlob, offset, offset + length);
 
 /**
  * Returns a view of the bytes of each range. `data` must hold, for each range in turn, the whole blocks that the range

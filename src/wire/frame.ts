@@ -117,6 +117,7 @@ export const FRAME_TYPES = {
   outOfLinePiece: 113,
   proposeOutOfLine: 114,
   passReadToken: 115,
+  proposeWithBody: 142,
 } as const;
 
 const KINDS = new Map<number, string>(Object.entries(FRAME_TYPES).map(([kind, type]) => [type, kind]));

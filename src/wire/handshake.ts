@@ -19,7 +19,9 @@ import { FRAME_TYPES, finishFrame, nameShard, openFrame, readHead, shardIn, star
  * builds without a common version refuse each other. CONTRIBUTING.md says how to add a version.
  */
 export const PROTOCOL_MIN = 20;
-export const PROTOCOL_MAX = 20;
+export const PROTOCOL_MAX = 21;
+/** The first protocol with bodies (batch/body.ts), and with data blobs that end inside a block. */
+export const PROTOCOL_WITH_BODIES = 21;
 
 /** The range of protocol versions that one side speaks, inclusive. */
 export interface ProtocolWindow {

@@ -66,6 +66,7 @@ const OPTIONS = [
     memoryBytes: 'internal',
     version: 'internal',
     oldestVersion: 'internal',
+    isInline: 'internal',
   }),
   ...namesOf<ArchiveOptions>('archive.', {
     url: 'public',

@@ -3,6 +3,7 @@
  * The answer to every query is the applied index.
  */
 
+import { runAll } from '../../src/base/steps.ts';
 import type { EntryContext, StateMachine } from '../../src/node/machine/contract.ts';
 import { CrashLocation } from '../../src/node/machine/crash-location.ts';
 import { Runner } from '../../src/node/machine/runner.ts';
@@ -54,7 +55,7 @@ export class SimulatedThread implements ApplyTarget {
   }
 
   restore({ index, blocks }: ThreadState): void {
-    this.#runner.restore(index, blocks);
+    runAll(this.#runner.restoring(index, blocks));
     this.appliedIndex = index;
   }
 

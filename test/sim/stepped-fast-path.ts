@@ -68,10 +68,14 @@ export class SteppedFastPath {
    * Offers a frame of the lent link. If the fast path refuses the frame, this hands the grant back and returns false.
    */
   takes(frame: Uint8Array): boolean {
-    const granted = this.#granted;
-    if (granted?.rule.take(granted.effects, frame, this.#now()) === true) return true;
-    granted?.handBack();
+    if (this.offer(frame)) return true;
+    this.#granted?.handBack();
     return false;
+  }
+
+  /** Offers a frame of a leader in the scribe's process. A refusal changes nothing. */
+  offer(frame: Uint8Array): boolean {
+    return this.#granted?.rule.take(this.#granted.effects, frame, this.#now()) === true;
   }
 
   /** Returns false if there is no grant. */

@@ -21,7 +21,7 @@ import { addon } from '../../src/base/addon/addon.ts';
 import { BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
 import { NewFile } from '../../src/storage/blobs/new-file.ts';
 import { ObjectStore } from '../../src/storage/blobs/object-store.ts';
-import { BLOB_BLOCK_BYTES, blocksIn, encodePieces, pieceIn, piecesOf, toggleSalt } from '../../src/wire/blob.ts';
+import { BLOB_BLOCK_BYTES, blocksIn, encodePieces, pieceIn, piecesOf, toggleSaltOfParts } from '../../src/wire/blob.ts';
 import { DATA_BLOB_CATALOG, NO_CATALOG } from '../../src/wire/data-blob.ts';
 import { descriptorOf } from '../../src/wire/objects.ts';
 import { ROOT } from '../harness/root.ts';
@@ -54,10 +54,11 @@ const valuesFrom = (block: number, blocks: number) =>
 /** Writes three blocks of data blob 60 into their own segment, as the journal would, and registers them. */
 async function addRun(files: BlobFiles, segment: number, block: number, position = 1000): Promise<void> {
   const [piece] = encodePieces([valuesFrom(block, 3)]);
-  toggleSalt(pieceIn(piece!).sums, 60, block);
+  const place = { dataBlob: 60, offset: block * BLOB_BLOCK_BYTES, length: 3 * BLOB_BLOCK_BYTES };
+  toggleSaltOfParts(pieceIn(piece!).sums, place);
   writeFileSync(files.kept.pathsOf(segment)[0], Buffer.concat([Buffer.alloc(position), piece!]));
   await files.kept.hold(segment);
-  files.addRun({ dataBlob: 60, block, blocks: 3, index: 60 + block, segment, position });
+  files.addRange({ ...place, index: 60 + block, segment, position });
 }
 
 test("S56: no blob is stored once the scribe's directory was deleted", async () => {

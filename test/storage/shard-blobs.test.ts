@@ -17,10 +17,20 @@ const INDEX_FILE = '0000000000000005.index';
 
 const open = (disk: BlobDisk, shard: number) => BlobFiles.openOn(disk.forShard(shard));
 
+/** One block of data blob 60, at the start of a segment. */
+const blockIn = (segment: number, block: number) => ({
+  dataBlob: 60,
+  offset: block * BLOB_BLOCK_BYTES,
+  length: BLOB_BLOCK_BYTES,
+  index: 60 + block,
+  segment,
+  position: 0,
+});
+
 /** Registers one block of data blob 60 in the segment. */
 async function addRun(files: BlobFiles): Promise<void> {
   await files.kept.hold(SEGMENT);
-  files.addRun({ dataBlob: 60, block: 0, blocks: 1, index: 60, segment: SEGMENT, position: 0 });
+  files.addRange(blockIn(SEGMENT, 0));
 }
 
 /** Makes a disk on which shards 0 and 3 each have one block in a kept segment of `blocks` blocks. */
@@ -81,7 +91,7 @@ test('verification finds damage behind a gap in a data blob', async () => {
   const disk = new BlobDisk(directory, CLUSTER);
   const files = await open(disk, 0);
   await files.kept.hold(SEGMENT);
-  files.addRun({ dataBlob: 60, block: 3, blocks: 1, index: 63, segment: SEGMENT, position: 0 });
+  files.addRange(blockIn(SEGMENT, 3));
   await files.kept.save();
   writeFileSync(disk.kept.pathsOf(SEGMENT)[1], Buffer.alloc(2 * BLOB_BLOCK_BYTES, 'rot'));
   assert.deepEqual((await verifyBlobs(directory, OWNER)).damaged, [60]);
@@ -126,7 +136,7 @@ test('verification does not take a data blob for damaged if its segments are del
   const segments = [1, 2];
   for (const segment of segments) {
     await files.kept.hold(segment);
-    files.addRun({ dataBlob: 60, block: segment - 1, blocks: 1, index: 60 + segment, segment, position: 0 });
+    files.addRange(blockIn(segment, segment - 1));
   }
   await files.kept.save();
   // The blob has moved to the archive. Each time that it is about to be read, one more of its segments is deleted.

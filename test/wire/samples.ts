@@ -14,7 +14,7 @@ import {
   encodeSkipBatch,
 } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
-import { encodePieces, pieceIn, toggleSalt } from '../../src/wire/blob.ts';
+import { encodePieces, pieceIn, toggleSaltOfParts } from '../../src/wire/blob.ts';
 import {
   type ClientReply,
   type ClientRequest,
@@ -63,7 +63,7 @@ const SYNTHETIC_NAMES = { batch: 'filler', request: 'fill' } as const;
 
 function bulk(length: number, content: Uint8Array) {
   const withHeadroom = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), content]).subarray(BULK_HEADROOM_BYTES);
-  toggleSalt(pieceIn(withHeadroom).sums, 42, 0);
+  toggleSaltOfParts(pieceIn(withHeadroom).sums, { dataBlob: 42, offset: 0 });
   return encodeBulkInPlace(place(7, 42), { dataBlob: 42, offset: 0, length }, withHeadroom);
 }
 
@@ -290,6 +290,14 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   writeBlob: { kind: 'writeBlob', request: 6, upload: 3, block: 1, piece: PIECE },
   completeBlob: { kind: 'completeBlob', request: 7, upload: 3, descriptor: BUNDLE },
   outOfLinePiece: { kind: 'outOfLinePiece', request: 1, piece: PIECE },
+  proposeWithBody: {
+    kind: 'proposeWithBody',
+    request: 1,
+    deadlineMillis: 5000,
+    evenIfFull: false,
+    section: entries('PUT a').section,
+    value: Buffer.from('a photo'),
+  },
   proposeOutOfLine: {
     kind: 'proposeOutOfLine',
     request: 1,

@@ -31,11 +31,19 @@ export interface NativeError extends Error {
   readonly offset?: number;
 }
 
-/** Where a batch is stored: the index of its first entry, the number of its segment, and its byte offset there. */
+/** Where a batch is stored that carries bytes of a data blob. */
 export interface BatchLocation {
-  readonly index: number;
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  /** The number of the batch's segment, and its byte offset there. */
   readonly segment: number;
   readonly position: number;
+  /** The offset of its body in the batch. 0 for a piece of a value and for a damaged batch, whose stubs must be read. */
+  readonly headBytes: number;
+  /** Where its body belongs, unless `headBytes` is 0. */
+  readonly dataBlob: number;
+  readonly offset: number;
+  readonly length: number;
 }
 
 /** Consecutive batches of one log: the indexes of their first and last entry, and their size. */
@@ -72,6 +80,7 @@ export interface NativeJournal {
   ): boolean;
   renewFastPath(sublog: number, validMillis: number, headroomBytes: number): object | null;
   revokeFastPath(sublog: number): object | null;
+  offerToFastPath(sublog: number, frame: Uint8Array): boolean;
   admits(batches: number, bytes: number): boolean;
   flush(): void;
   saveHardState(sublog: number, term: number, votedFor: string | null): number;
@@ -91,7 +100,8 @@ export interface NativeJournal {
   readPass(pass: Pass, maxBytes: number): Promise<Uint8Array>;
   apply(...changes: Change[]): number;
   canTruncateFrom(sublog: number, fromIndex: number): boolean;
-  findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined;
+  /** Returns eight numbers for each batch. */
+  findBulk(sublog: number, fromIndex: number, toIndex: number, maxCount: number): Float64Array;
   prepareWhileIdle(segments: number): void;
   giveUpFreeSegments(): void;
   reclaim(): void;
@@ -157,7 +167,7 @@ export interface NativeLink {
 /** Serves reads of data blobs on native links, for all shards of a disk. See native/addon/addon_reads.cc. */
 export interface NativeBlobReads {
   serve(shard: number, links: NativeLinks, id: number, mayUseTokens: boolean, mayReadWithoutToken: boolean): boolean;
-  resetBlob(shard: number, dataBlob: number, ownBlocks: number): void;
+  resetBlob(shard: number, dataBlob: number, ownBytes: number): void;
   addRun(shard: number, dataBlob: number, block: number, blocks: number, segment: number, position: number): void;
   addKey(shard: number, key: Uint8Array, validMillis: number): void;
   limitDisk(bytes: number): void;

@@ -43,11 +43,12 @@ export function plainCrc32c(bytes: Uint8Array, start = 0, end = bytes.length): n
   return ~crc >>> 0;
 }
 
+const BLOCK_BYTES = 4096;
+
 function plainSumBlocks(data: Uint8Array, sums: Uint8Array): void {
   const view = new DataView(sums.buffer, sums.byteOffset, sums.length);
-  const bytes = (4 * data.length) / sums.length;
-  for (let block = 0; 4 * block < sums.length; block++)
-    view.setUint32(4 * block, crc32c(data, block * bytes, (block + 1) * bytes), true);
+  for (let at = 0, start = 0; at < sums.length; at += 4, start += BLOCK_BYTES)
+    view.setUint32(at, crc32c(data, start, Math.min(start + BLOCK_BYTES, data.length)), true);
 }
 
 // The function is taken now, because the guards of a state machine and a test's fake timers replace it later.
@@ -56,7 +57,7 @@ const monotonicNanos = process.hrtime.bigint;
 /** Returns the CRC32C checksum of `bytes[start, end)`, by default of all bytes, as an unsigned 32-bit number. */
 export let crc32c = (bytes: Uint8Array, start?: number, end?: number): number => plainCrc32c(bytes, start, end);
 
-/** Splits `data` into equal blocks, one for every four bytes of `sums`, and writes each block's CRC32C into `sums`. */
+/** Writes the CRC32C of each 4 KiB of `data` into four bytes of `sums`. The last block may be shorter. */
 export let sumBlocks: (data: Uint8Array, sums: Uint8Array) => void = plainSumBlocks;
 
 /**

@@ -537,8 +537,7 @@ export class Followers {
 
   /**
    * Sends a new commit index to the learners, unless it is gathered. Scribes normally get it with the next append.
-   * But if a bulk batch was committed, the scribes are told immediately too, because a reader may be about to ask them
-   * for that batch's content.
+   * But if `committedBulk` has risen, the scribes are told immediately too.
    */
   tellCommit(): void {
     for (const key of this.#state.scribes) {

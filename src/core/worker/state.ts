@@ -31,6 +31,7 @@ import {
   compareIds,
   type EntryId,
   type Index,
+  isBulk,
   type LoggedConfiguration,
   lastIndex,
   ORIGIN,
@@ -72,8 +73,8 @@ export class WorkerState {
    */
   accepted: Index = 0;
   /**
-   * Index of the last committed bulk batch, or 0. A leader tells the scribes at once that a bulk batch is committed,
-   * because a client may be about to read the batch's content from them.
+   * Index of the last committed batch that is a bulk batch or opens a data blob, or 0. A leader tells the scribes of
+   * such a commit at once, because a client may be about to read that data blob from them.
    */
   committedBulk: Index = 0;
   /** The time of the current step. */
@@ -280,7 +281,7 @@ export class WorkerState {
       assert(batch.firstIndex === this.#commit + 1, 'batches are committed in order and without a gap');
       this.#commits.push(batch);
       this.#commit = lastIndex(batch);
-      if (batch.place !== undefined) this.committedBulk = this.#commit;
+      if (isBulk(batch.kind) || batch.place?.offset === 0) this.committedBulk = this.#commit;
     }
     while ((this.#loggedConfigurations[1]?.id.index ?? Number.POSITIVE_INFINITY) <= this.#commit) {
       this.#loggedConfigurations.shift(); // a newer configuration is committed, so this one is never needed again

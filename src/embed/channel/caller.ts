@@ -6,13 +6,13 @@
  * enforces its deadline. A busy application therefore cannot delay any of these tasks.
  *
  * Waking the node's thread is expensive, so the calls of one tick share a frame. But the first write of a tick leaves at
- * once. Most ticks have only one write, which has been gathered already, and then waits for nothing.
+ * once. Most ticks have only one write, which has been gathered already, and then waits for nothing. So does a
+ * command with an out-of-line value, which carries the gathered appends of named logs.
  *
  * Each shard of a named machine has a caller of its own, whose other end is the shard's thread. That thread starts later
  * than the application's first calls, and may be replaced. So a caller can be disconnected, and its calls then wait here.
  */
 import type { MessagePort } from 'node:worker_threads';
-import { copyInto } from '../../base/bytes.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { Batcher } from '../../net/rpc/batcher.ts';
@@ -30,6 +30,7 @@ import {
   type Frame,
   FrameReader,
   FrameWriter,
+  HAS_VALUE,
   type Item,
   MAY_ABORT,
   READS,
@@ -60,8 +61,6 @@ const NO_BYTES = new Uint8Array(0);
 export interface OutgoingRequest {
   readonly name: string;
   readonly input: unknown;
-  /** The block of `CommandMemory` that `input` has views of, if any. */
-  readonly block?: Buffer;
   /** True if the request may change the state. Its outcome is then unknown if no answer arrives. */
   readonly writes: boolean;
 }
@@ -189,28 +188,6 @@ export class Caller {
     return this.request({ name, input, writes: WRITING_REQUESTS.includes(name) }, options);
   }
 
-  /**
-   * Runs `proposeOutOfLine` of ../worker-requests.ts with a copy of both arrays. The copy is in `CommandMemory`. A new
-   * buffer for each value made the node's thread run a full garbage collection eight times a second.
-   */
-  proposeOutOfLine(
-    command: Uint8Array,
-    value: Uint8Array,
-    evenIfFull: boolean,
-    options: CallOptions,
-  ): Promise<unknown> {
-    this.proposer.flush();
-    return this.#calls.start(options, (call) => {
-      const bytes = value.length + command.length;
-      const block = this.#memory.take(bytes);
-      copyInto(block, 0, value);
-      copyInto(block, value.length, command);
-      const outOfLineValue = block.subarray(0, value.length);
-      const input = { command: block.subarray(value.length, bytes), outOfLineValue, evenIfFull };
-      this.#enqueue(call, null, { name: 'proposeOutOfLine', input, block, writes: true });
-    });
-  }
-
   receiveFrame(frame: Frame): void {
     this.#answers.read(frame, this.#resolve);
   }
@@ -258,21 +235,23 @@ export class Caller {
     if (this.#whyClosed !== null) throw new ScriptoriumError('CLOSED', this.#whyClosed);
     if (this.#refusal !== null) throw this.#refusal;
     const count = encoded?.count ?? 0;
-    const bytes = encoded?.section ?? NO_BYTES;
+    const bytes = encoded?.withValue ?? NO_BYTES;
+    const hasValue = encoded?.outOfLineValue !== undefined;
     const id = (this.#lastId + 1) & MAX_ID;
     this.#lastId = id;
-    const flags = (call.evenIfFull ? EVEN_IF_FULL : 0) | (call.mayAbort ? MAY_ABORT : 0) | (reads === null ? 0 : READS);
-    const size = (reads === null ? 1 : count) * CALL_BYTES + (request?.block ?? bytes).length;
+    const kind = reads !== null ? READS : hasValue ? HAS_VALUE : 0;
+    const flags = (call.evenIfFull ? EVEN_IF_FULL : 0) | (call.mayAbort ? MAY_ABORT : 0) | kind;
+    const size = (reads === null ? 1 : count) * CALL_BYTES + bytes.length;
     const isWrite = request?.writes ?? reads === null;
     const queue = isWrite ? this.#writes : reads === null ? this.#others : this.#queries;
-    const block = request?.block ?? null;
-    const outgoing = { queue, id, flags, count, value: 0, bytes, call, size, request, reads, encoded, block };
+    const outgoing = { queue, id, flags, count, value: 0, bytes, call, size, request, reads, encoded, block: null };
     call.onEnd(() => {
       if (this.#sent.has(id)) this.#post({ kind: 'abort', id });
-      else if (queue.unsent.delete(outgoing) && block !== null) this.#memory.give(block);
+      else queue.unsent.delete(outgoing);
     });
     // A call with a signal waits for the end of the tick, because an abort until then leaves it certainly not executed.
-    const leavesNow = !this.#isScheduled && isWrite && request === null && !call.mayAbort && queue.hasRoom;
+    const isDue = hasValue || !this.#isScheduled;
+    const leavesNow = isDue && isWrite && request === null && !call.mayAbort && queue.hasRoom;
     this.#schedule();
     if (this.#whyDisconnected !== null) {
       call.waitBecause(this.#whyDisconnected);

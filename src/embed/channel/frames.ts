@@ -57,6 +57,8 @@ export const EVEN_IF_FULL = 1;
 export const MAY_ABORT = 2;
 /** Flag: the call consists of queries, and not of commands. */
 export const READS = 4;
+/** Flag: the call has one command, and its out-of-line value follows. */
+export const HAS_VALUE = 8;
 
 export type Frame = Parcel;
 

@@ -39,7 +39,7 @@ export interface ServedMachine {
 /** The options that the workers of all shards have in common, such as timing and the archive. They must be plain data. */
 export type ShardWorkerOptions = Omit<
   WorkerSettings & Pick<NodeSettings, 'archive'>,
-  keyof ShardPlace | 'machine' | 'services' | 'logger' | 'tls' | 'share' | 'listedPeers' | 'shard'
+  keyof ShardPlace | 'machine' | 'services' | 'logger' | 'tls' | 'share' | 'listedPeers' | 'ownScribe' | 'shard'
 > & {
   /** @internal */
   readonly flushing?: NodeSettings['flushing'];

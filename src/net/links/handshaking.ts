@@ -44,7 +44,7 @@ export interface HandshakeSide {
   refused(error: ScriptoriumError): void;
 }
 
-type Greeted = Pick<Welcome, 'clusterId' | 'identity'>;
+export type Greeted = Pick<Welcome, 'clusterId' | 'identity' | 'protocol'>;
 
 /** Starts the handshake on an accepted link. Returns the handlers that serve the link until the handshake ends. */
 export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
@@ -54,7 +54,7 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
     const answer = answerHello(greeting, side.clusterId, side.identity, side.shard);
     try {
       if (answer.kind === 'refusal') throw new ScriptoriumError(answer.code, answer.message);
-      const admission = side.admit(link, greeting);
+      const admission = side.admit(link, { ...greeting, protocol: answer.protocol });
       link.send(encodeHandshake(answer));
       return admission;
     } catch (error) {

@@ -40,7 +40,14 @@ import { LOOPBACK_ONLY, type Security } from '../security.ts';
 import { foreignClusterIn, isFailedHandshake, isOtherSecret } from '../tls/explain.ts';
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
-import { type Admission, acceptHandshake, CLOSED_BY_STOP, dialHandshake, type HandshakeSide } from './handshaking.ts';
+import {
+  type Admission,
+  acceptHandshake,
+  CLOSED_BY_STOP,
+  dialHandshake,
+  type Greeted,
+  type HandshakeSide,
+} from './handshaking.ts';
 import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
 import { checkCaller, checkServer, isOutsider, LOG_READER, type PeerRole } from './permission.ts';
 import { RateLimitedLog } from './rate-limited-log.ts';
@@ -84,6 +91,13 @@ export interface LinksHandlers {
   client(link: Link, client: LinkIdentity): LinkHandlers | undefined;
 }
 
+/** The way to a scribe in the leader's own thread, which spares both the socket and its encryption. */
+export interface Shortcut {
+  readonly key: PeerKey;
+  /** Offers an encoded `append` to the scribe's fast path. Returns false if the frame must be sent on the link. */
+  takes(frame: Uint8Array): boolean;
+}
+
 export interface LinksOptions {
   readonly transport: Transport;
   /** Who may connect. By default, only processes on this host may connect. */
@@ -102,6 +116,8 @@ export interface LinksOptions {
   readonly handlers: LinksHandlers;
   /** Returns the newest configuration that this server knows. With TLS, scribes that are not members are refused. */
   configuration?(): Configuration | undefined;
+  /** Returns the scribe that runs in this thread, if there is one now. */
+  readonly ownScribe?: (() => Shortcut | undefined) | undefined;
 }
 
 /** The connections of one server. */
@@ -283,6 +299,7 @@ export class Links {
   /**
    * Sends these messages in order. Like `send`, it may lose messages. If consecutive elements of `sends` carry the same
    * `append` message to different peers, one call of the addon sends it to all of those peers that have a native link.
+   * A scribe in this thread gets it from memory.
    */
   sendAll(sends: readonly Send[]): void {
     for (let at = 0; at < sends.length; ) {
@@ -292,17 +309,26 @@ export class Links {
         at++;
         continue;
       }
+      const shortcut = this.#options.ownScribe?.();
       const links: Link[] = [];
+      let ownLink: Link | undefined;
       for (; at < sends.length && sends[at]!.message === message; at++) {
         const peer = this.#peers.get(sends[at]!.to);
-        if (peer !== undefined) links.push(peer.link);
+        if (peer === undefined) continue;
+        if (peer.key === shortcut?.key) ownLink = peer.link;
+        else links.push(peer.link);
       }
-      if (links.length === 0) continue;
-      const frame = this.#frameOf(message);
-      const corked = this.#corked;
-      if (corked === null) SocketLink.sendToAll(links, frame);
-      else for (const link of links) corked.set(link, [...(corked.get(link) ?? []), frame]);
+      // The other scribes come first, because their way is longer.
+      if (links.length > 0) this.#sendAppend(links, this.#frameOf(message));
+      if (ownLink !== undefined && !shortcut!.takes(this.#frameOf(message)))
+        this.#sendAppend([ownLink], this.#frameOf(message));
     }
+  }
+
+  #sendAppend(links: readonly Link[], frame: Uint8Array): void {
+    const corked = this.#corked;
+    if (corked === null) SocketLink.sendToAll(links, frame);
+    else for (const link of links) corked.set(link, [...(corked.get(link) ?? []), frame]);
   }
 
   /**
@@ -344,6 +370,11 @@ export class Links {
   /** Returns how many milliseconds `awaitQuorum` has delayed the message that is being delivered from peer `key`. */
   heldMillisOf(key: PeerKey): number {
     return this.#peers.get(key)?.link.heldMillis ?? 0;
+  }
+
+  /** Returns the version of the protocol on the link to a peer, or 0 if there is no link. */
+  protocolOf(key: PeerKey): number {
+    return this.#peers.get(key)?.protocol ?? 0;
   }
 
   nativeLinkTo(key: PeerKey): NativeLink | null {
@@ -462,8 +493,8 @@ export class Links {
     this.#accepted.add(link);
     return acceptHandshake(link, {
       ...this.#side(link.remote),
-      admit: (_link, { identity }) => {
-        const admission = this.#admit(link, identity);
+      admit: (_link, greeted) => {
+        const admission = this.#admit(link, greeted);
         this.#limiter.admit(link);
         return admission;
       },
@@ -471,13 +502,14 @@ export class Links {
   }
 
   /** Decides whether to serve a caller whose handshake message is valid. Throws a ScriptoriumError to refuse it. */
-  #admit(link: Link, other: LinkIdentity): Admission {
+  #admit(link: Link, greeted: Greeted): Admission {
+    const { identity: other } = greeted;
     checkCaller(link.certified, other, this.#members);
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker does not store the log; read it from a scribe');
     if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.admitted + 1);
-    if (other.role !== 'client') return this.#admitPeer(link, other, null);
+    if (other.role !== 'client') return this.#admitPeer(link, greeted, null);
     if (link.certified?.role === 'scribe') link.isOutsider = () => isOutsider(link.certified, this.#members);
     const handlers = this.#options.handlers.client(link, other);
     if (handlers === undefined) {
@@ -501,9 +533,9 @@ export class Links {
       opened: (link) =>
         dialHandshake(link, {
           ...this.#side(wanted.address, wanted),
-          admit: (_link, { identity }) => {
-            checkServer(link.certified, identity, this.#members);
-            const admission = this.#admitPeer(link, identity, wanted);
+          admit: (_link, greeted) => {
+            checkServer(link.certified, greeted.identity, this.#members);
+            const admission = this.#admitPeer(link, greeted, wanted);
             peer = admission.handlers;
             return admission;
           },
@@ -558,7 +590,8 @@ export class Links {
     this.#alarms.raise(FULL_PORT, 'its port has reached the limit on links', { cause, forMillis: RECURRING_MILLIS });
   }
 
-  #admitPeer(link: Link, other: LinkIdentity, wanted: Dialer | null): { readonly handlers: PeerLink; begin(): void } {
+  #admitPeer(link: Link, greeted: Greeted, wanted: Dialer | null): { readonly handlers: PeerLink; begin(): void } {
+    const { identity: other, protocol } = greeted;
     const { clock, copyFrames, handlers, log } = this.#options;
     const peer = new PeerLink({
       ...identifyPeer(other),
@@ -566,6 +599,7 @@ export class Links {
       wanted,
       clock,
       listensAt: other.address,
+      protocol,
       copyFrames,
       ownRole: this.#identity.role,
       message: (from, message) => handlers.message(from.key, message),

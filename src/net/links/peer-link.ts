@@ -49,6 +49,8 @@ export interface PeerLinkOptions {
   readonly wanted: Dialer | null;
   /** The `host:port` at which the peer listens; null if it does not listen. */
   readonly listensAt: string | null;
+  /** The version of the protocol that both sides have agreed on. */
+  readonly protocol: number;
   readonly copyFrames: boolean;
   readonly clock: Clock;
   /** Called for each valid message, except pings and pongs. */
@@ -69,6 +71,7 @@ export class PeerLink implements LinkHandlers {
   readonly isReader: boolean;
   readonly wanted: Dialer | null;
   readonly listensAt: string | null;
+  readonly protocol: number;
   readonly line: TcpStatistics;
   readonly #options: PeerLinkOptions;
   readonly #allowed: ReadonlySet<Message['kind']>;
@@ -93,6 +96,7 @@ export class PeerLink implements LinkHandlers {
     this.link = options.link;
     this.wanted = options.wanted;
     this.listensAt = options.listensAt;
+    this.protocol = options.protocol;
     this.line = new TcpStatistics(() => options.link.counts?.() ?? null);
     this.#options = options;
     const { peer, ownRole } = options;

@@ -42,6 +42,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   readRanges: USERS,
   passReadToken: USERS,
   propose: USERS,
+  proposeWithBody: USERS,
   proposeOutOfLine: USERS,
   outOfLinePiece: USERS,
   query: USERS,

@@ -8,6 +8,7 @@ import {
   BLOB_BLOCK_BYTES,
   type BlobId,
   type BlockRange,
+  blocksBetween,
   blocksIn,
   checked,
   describeBlob,
@@ -183,7 +184,7 @@ export async function readPiece(
   }
   const half = Math.ceil(blocks / 2);
   const front = await readPiece(sources, { id, block, blocks: half }, onLost);
-  const back = await readPiece(sources, { id, block: block + half, blocks: blocks - half }, onLost);
+  const back = await readPiece(sources, { ...range, block: block + half, blocks: blocks - half }, onLost);
   return { data: Buffer.concat([front.data, back.data]), sums: Buffer.concat([front.sums, back.sums]) };
 }
 
@@ -225,7 +226,7 @@ export async function* readBlob(
     const burst = next > 0 && sources.every(isFast) ? BURST : 1;
     for (; isLow && next < size && asked.length * stepBytes < burst * AHEAD_BYTES; next += stepBytes) {
       const bytes = Math.min(stepBytes, size - next);
-      const range = { id, block: blocksIn(next), blocks: blocksIn(bytes) };
+      const range = blocksBetween(id, next, next + bytes);
       const read = (): Promise<Piece> => readPiece(sources, range, onLost);
       // Outside a burst, a request weighs more, so that only AHEAD_BYTES fit into the shared limit.
       const piece = shared?.run((bytes * BURST) / burst, read) ?? read();
@@ -234,4 +235,12 @@ export async function* readBlob(
     }
     yield await asked.shift()!;
   }
+}
+
+/** Reads a whole data blob of `size` bytes, and resolves with its parts, without padding. Rejects as `readPiece` does. */
+export async function readDataBlob(sources: readonly BlobSource[], id: number, size: number): Promise<Uint8Array[]> {
+  const parts: Uint8Array[] = [];
+  for await (const { data } of readBlob(sources, id, size))
+    parts.push(data.subarray(0, size - parts.length * STEP_BYTES));
+  return parts;
 }

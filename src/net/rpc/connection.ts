@@ -23,6 +23,7 @@ import {
   encodeHandshake,
   hello,
   type LinkIdentity,
+  PROTOCOL_WITH_BODIES,
   type Welcome,
 } from '../../wire/handshake.ts';
 import { withCurrentStatusNames } from '../../wire/status-names.ts';
@@ -80,6 +81,8 @@ interface Waiting {
 export class Connection {
   readonly address: string;
   readonly roundTripMillis: number;
+  /** The version of the protocol that both sides have agreed on. */
+  readonly protocol: number;
   /** True if the worker's own address differs from the one that was dialled, for example behind a load balancer. */
   readonly isIndirect: boolean;
   /** True if the server is a worker that shares its port with a scribe. */
@@ -103,6 +106,7 @@ export class Connection {
     const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, onWorkers } = options;
     this.address = address;
     this.roundTripMillis = roundTripMillis;
+    this.protocol = welcome.protocol;
     this.isIndirect = hostAndPort(welcome.identity.address ?? '') !== hostAndPort(address);
     this.sharesPort = namesWorker(welcome.identity.address ?? '');
     this.#link = link;
@@ -204,7 +208,10 @@ export class Connection {
     timeoutMillis?: number,
     isPooled = call.kind === 'readRanges' || call.kind === 'passReadToken',
   ): Promise<Answer> {
-    const replied = this.request((request) => encodeRequest(Object.assign({}, call, { request })), isPooled);
+    // An older scribe has only whole blocks, and does not know the field that says how much of one is needed.
+    const isForOlder = call.kind === 'readBlob' && this.protocol < PROTOCOL_WITH_BODIES;
+    const sent = isForOlder ? { kind: call.kind, id: call.id, block: call.block, blocks: call.blocks } : call;
+    const replied = this.request((request) => encodeRequest(Object.assign({}, sent, { request })), isPooled);
     const cancel =
       timeoutMillis === undefined ? null : setStallAwareTimeout(systemClock, timeoutMillis, () => this.close());
     const reply = await replied.finally(cancel);

@@ -7,7 +7,14 @@
 import { pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { DataBlobRange, EntryId } from '../../core/types.ts';
-import { BLOB_BLOCK_BYTES, encodePieces, MAX_PIECE_BLOCKS, sizeOf } from '../../wire/blob.ts';
+import {
+  BLOB_BLOCK_BYTES,
+  type BlockRange,
+  blocksBetween,
+  encodePieces,
+  MAX_PIECE_BLOCKS,
+  sizeOf,
+} from '../../wire/blob.ts';
 import type { ListedDataBlob } from '../../wire/blob-protocol.ts';
 import {
   blocksTouchedBy,
@@ -138,8 +145,9 @@ class ScribeDataBlobs implements DataBlobStore {
     const found = blocks > GATHERED_BLOCKS.each ? undefined : await this.#gather(range, blocks);
     if (found !== undefined) return Buffer.from(found); // Copy, because a view would keep the whole shared reply alive.
     const reads: Promise<Uint8Array>[] = [];
-    for (let done = 0; done < blocks; done += MAX_PIECE_BLOCKS)
-      reads.push(this.#readBlocks(id, block + done, Math.min(MAX_PIECE_BLOCKS, blocks - done)));
+    const stepBytes = MAX_PIECE_BLOCKS * BLOB_BLOCK_BYTES;
+    for (let start = block * BLOB_BLOCK_BYTES; start < offset + length; start += stepBytes)
+      reads.push(this.#readBlocks(blocksBetween(id, start, Math.min(start + stepBytes, offset + length))));
     const parts = await Promise.all(reads);
     return rangesIn(parts.length === 1 ? parts[0]! : Buffer.concat(parts), [range])[0]!;
   }
@@ -179,10 +187,10 @@ class ScribeDataBlobs implements DataBlobStore {
     });
   }
 
-  #readBlocks(id: number, block: number, blocks: number): Promise<Uint8Array> {
-    return this.#window.run(blocks, async () => {
+  #readBlocks(range: BlockRange): Promise<Uint8Array> {
+    return this.#window.run(range.blocks, async () => {
       const sources = this.#current(this.#reads).scribes;
-      return (await readPiece(sources, { id, block, blocks })).data;
+      return (await readPiece(sources, range)).data;
     });
   }
 

@@ -33,6 +33,7 @@ import { TokenReader } from '../../net/rpc/read-tokens.ts';
 import { connectTo, firstCluster, isScribe, scribeStatus, statusOver } from '../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
+import { OUT_OF_LINE_PIECE_BYTES } from '../../wire/batch/bulk.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
 import { checked, pieceIn } from '../../wire/blob.ts';
 import {
@@ -483,21 +484,19 @@ export class Client implements LogService {
       // that the commands were not executed.
       const frame = gathered.filter(({ call }) => !call.settled);
       if (frame.length === 0) return;
-      const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
-      const { commands } = frame[0]!;
+      const { outOfLineValue } = frame[0]!.commands;
+      const valueBytes = Math.min(outOfLineValue?.length ?? 0, OUT_OF_LINE_PIECE_BYTES);
+      const memory = framePool.take(
+        frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES + valueBytes),
+      );
       const build = proposalOf(frame, memory);
-      // Encoding normally writes into the out-of-line value's own memory, to avoid a copy. If `isOutOfLineValueLent` is
-      // set, a link may still be sending an earlier attempt from that memory, so the value must be copied.
-      const { outOfLineValue, isOutOfLineValueLent } = commands;
       const encode = (request: number) =>
         outOfLineValue === undefined
           ? encodeRequest(build(request), memory)
-          : encodeWithOutOfLineValue(build(request), outOfLineValue, !isOutOfLineValueLent || undefined);
-      commands.isOutOfLineValueLent = true;
+          : encodeWithOutOfLineValue(build(request), outOfLineValue, connection.protocol, memory);
       const answer = await this.#exchange(connection, encode, frame);
-      // Reuse the buffers only after an answer. After an error, the link may still be sending from them.
+      // Reuse the buffer only after an answer. After an error, the link may still be sending from it.
       framePool.give(memory);
-      commands.isOutOfLineValueLent = isOutOfLineValueLent;
       settle(frame, answer);
     } catch (error) {
       const pause = this.#backoff.next();

@@ -7,20 +7,17 @@ import { BufferPool } from '../../base/buffer-pool.ts';
 import { copyInto } from '../../base/bytes.ts';
 import { assert } from '../../core/assert.ts';
 import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
-import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../wire/batch/bulk.ts';
 import { checkEncodedSize, countEncoded } from '../../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES, type EntryWriter } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../wire/batch/session-header.ts';
-import { encodePieces } from '../../wire/blob.ts';
+import { u32At } from '../../wire/byte-reader.ts';
 import { putU32 } from '../../wire/byte-writer.ts';
-import { PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
 import { checkCommands } from './commands.ts';
 
 /** Where the memory for commands comes from. An embedded node has a pool in memory that its threads share. */
 export type CommandPool = Pick<BufferPool, 'take' | 'give'>;
 
-const ownPool = new BufferPool(8 * 1024 * 1024);
-const outOfLinePool = new BufferPool(24 * 1024 * 1024);
+const ownPool = new BufferPool(32 * 1024 * 1024);
 const RELEASED = Buffer.alloc(0);
 
 export class EncodedCommands {
@@ -29,14 +26,8 @@ export class EncodedCommands {
   #pool: CommandPool | null;
   #end: number;
   count: number;
-  /**
-   * The out-of-line value, if the call has one. Such a call has exactly one command. The value is split into pieces,
-   * and each piece has room in front of it for the proposal's header, so that it can be sent without another copy.
-   */
-  outOfLineValue: OutOfLineValue | undefined;
-  /** True while a link may still be sending the pieces. Their memory must then be neither changed nor reused. */
-  isOutOfLineValueLent = false;
-  #outOfLineMemory: Buffer[] | null = null;
+  /** The out-of-line value, if the call has one. Such a call has exactly one command, and the value lies behind it. */
+  outOfLineValue: Uint8Array | undefined;
 
   /**
    * @param from - Either the capacity in bytes of a new, empty instance, or a buffer of encoded commands. Such a buffer
@@ -77,6 +68,14 @@ export class EncodedCommands {
     return encoded;
   }
 
+  /** The reverse of `withValue`, without a copy: `bytes` holds one encoded command, and then its out-of-line value. */
+  static ofValued(bytes: Buffer): EncodedCommands {
+    const encoded = new EncodedCommands(bytes, 1);
+    encoded.#end = ENTRY_HEADER_BYTES + u32At(bytes, 0);
+    encoded.outOfLineValue = bytes.subarray(encoded.#end);
+    return encoded;
+  }
+
   /** The number of bytes that the commands take in a frame or batch, including the session header. */
   get bytes(): number {
     return SESSION_HEADER_BYTES + this.#end;
@@ -85,6 +84,11 @@ export class EncodedCommands {
   /** The encoded commands, without a session header. The view is valid until `release`. */
   get section(): Buffer {
     return this.#buffer.subarray(0, this.#end);
+  }
+
+  /** Like `section`, but followed by the out-of-line value, if there is one. */
+  get withValue(): Buffer {
+    return this.#buffer.subarray(0, this.#end + (this.outOfLineValue?.length ?? 0));
   }
 
   /** Appends a copy of `command`, which must have passed `checkCommand`. */
@@ -103,17 +107,10 @@ export class EncodedCommands {
   /** Attaches a copy of an out-of-line value, which must have passed `checkOutOfLineValue`. */
   addOutOfLineValue(bytes: Uint8Array): void {
     assert(this.count === 1, 'an out-of-line value belongs to a call with exactly one command');
-    const headroom = PROPOSAL_HEAD_BYTES + this.bytes;
-    const memory: Buffer[] = [];
-    const allocate = (length: number): Uint8Array => {
-      memory.push(outOfLinePool.take(headroom + length));
-      return memory.at(-1)!.subarray(headroom, headroom + length);
-    };
-    this.outOfLineValue = {
-      length: bytes.length,
-      pieces: [...encodePieces([bytes], OUT_OF_LINE_PIECE_BYTES, allocate)],
-    };
-    this.#outOfLineMemory = memory;
+    const end = this.#end + bytes.length;
+    if (end > this.#buffer.length) this.#grow(end);
+    copyInto(this.#buffer, this.#end, bytes);
+    this.outOfLineValue = this.#buffer.subarray(this.#end, end);
   }
 
   writeTo(writer: EntryWriter, session: SessionHeader | null): void {
@@ -132,8 +129,6 @@ export class EncodedCommands {
     this.#pool?.give(this.#buffer);
     this.#pool = null;
     this.#buffer = RELEASED;
-    if (this.#outOfLineMemory !== null && !this.isOutOfLineValueLent)
-      for (const buffer of this.#outOfLineMemory.splice(0)) outOfLinePool.give(buffer);
   }
 
   #grow(bytes: number): void {

@@ -110,7 +110,7 @@ export class Proposer {
     checkCommand(command);
     checkOutOfLineValue(outOfLineValue);
     this.flush();
-    const alone = new SharedCall(ENTRY_HEADER_BYTES + command.length);
+    const alone = new SharedCall(ENTRY_HEADER_BYTES + command.length + outOfLineValue.length, this.#pool);
     const applied = alone.add(command);
     alone.commands.addOutOfLineValue(outOfLineValue);
     this.#startShared(alone, options);

@@ -118,3 +118,20 @@ export function* receiveBlocks({ port, counter }: BlockSource): Generator<Uint8A
     yield received.message;
   }
 }
+
+/** For a state machine that cannot sleep, because it shares its thread: resolves when all blocks have arrived. */
+export function collectBlocks({ port }: BlockSource): Promise<Iterable<Uint8Array>> {
+  const blocks: Uint8Array[] = [];
+  function* takeEach(): Generator<Uint8Array, void> {
+    while (blocks.length > 0) yield blocks.shift()!;
+  }
+  return new Promise((resolve, reject) => {
+    port.on('message', (block: Uint8Array | null) => {
+      if (block === null) return resolve(takeEach());
+      blocks.push(block);
+      port.postMessage(null);
+    });
+    port.on('close', () => reject(new Error('the snapshot has ended early')));
+    port.postMessage(null);
+  });
+}

@@ -7,16 +7,17 @@
  * contain bundles that use these former names, and a worker must still be able to run those bundles.
  * test/node/machine/stored-bundle.test.ts checks this.
  */
-import type { DataBlobRange } from '../../core/types.ts';
+import type { ValuePlace } from '../../wire/batch/entries.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
 import type { FrozenState } from './frozen-state.ts';
 
-/** A `DataBlobRange` with the field names that stored bundles read. */
+/** A `ValuePlace` with the field names that stored bundles read. */
 interface OutOfLinePlace {
   /** The id of the data blob. */
   readonly pack: number;
   readonly offset: number;
   readonly length: number;
+  readonly isTimed?: boolean;
 }
 
 /** A log entry whose command may have an out-of-line value. */
@@ -35,6 +36,12 @@ export interface BuiltInEntryContext extends EntryContext {
   readonly isReported?: boolean;
 }
 
+/**
+ * The key under which a `restore` method may offer the same work as a generator, which yields wherever it may pause. It
+ * belongs to the method, so that it is gone if a user's machine wraps a built-in machine and replaces that method.
+ */
+export const RESTORE_IN_STEPS = Symbol('restore in steps');
+
 /** A state machine that may keep out-of-line values. Every `StateMachine` is also a `BuiltInStateMachine`. */
 export interface BuiltInStateMachine extends StateMachine {
   /**
@@ -43,6 +50,9 @@ export interface BuiltInStateMachine extends StateMachine {
    */
   readonly handlerRevisions?: ReadonlyMap<string, number>;
   apply(command: Uint8Array, context: BuiltInEntryContext): Uint8Array | undefined;
+  readonly restore?: NonNullable<StateMachine['restore']> & {
+    readonly [RESTORE_IN_STEPS]?: (pieces: Iterable<Uint8Array>) => Iterable<void>;
+  };
   /** Also gets the skipped command, which may be any bytes. */
   skipped?(context: EntryContext, command?: Uint8Array): void;
   /**
@@ -75,5 +85,5 @@ export interface BuiltInStateMachine extends StateMachine {
 }
 
 /** Returns where the out-of-line value of the entry's command lies, or undefined if the command has none. */
-export const outOfLineValueOf = ({ body }: BuiltInEntryContext): DataBlobRange | undefined =>
-  body && { dataBlob: body.pack, offset: body.offset, length: body.length };
+export const outOfLineValueOf = ({ body }: BuiltInEntryContext): ValuePlace | undefined =>
+  body && { dataBlob: body.pack, offset: body.offset, length: body.length, isTimed: body.isTimed === true };

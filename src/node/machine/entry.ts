@@ -1,5 +1,5 @@
 /** The context that a state machine's `apply` gets with each command: index, term, time and random numbers. */
-import type { DataBlobRange } from '../../core/types.ts';
+import type { ValuePlace } from '../../wire/batch/entries.ts';
 import type { BuiltInEntryContext } from './built-in-contract.ts';
 
 const TWO_32 = 2 ** 32;
@@ -18,13 +18,7 @@ export class Entry implements BuiltInEntryContext {
   #stream = 0;
   readonly #isReported: boolean;
 
-  constructor(
-    index: number,
-    term: number,
-    timestampMillis: number,
-    outOfLineValue?: DataBlobRange,
-    isReported = false,
-  ) {
+  constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: ValuePlace, isReported = false) {
     this.#isReported = isReported;
     // `body` means an out-of-line value, and `pack` means a data blob. These old names must stay, because the bundles
     // that are stored in logs and archives use them (see built-in-contract.ts).
@@ -32,6 +26,7 @@ export class Entry implements BuiltInEntryContext {
       pack: outOfLineValue.dataBlob,
       offset: outOfLineValue.offset,
       length: outOfLineValue.length,
+      isTimed: outOfLineValue.isTimed === true,
     };
     this.index = index;
     this.term = term;

@@ -5,15 +5,17 @@
  * even then, so the state machine does not share the worker's thread. `MachineHost` (the "host") lives in the worker's
  * thread. It turns each call into a numbered task, also called a run, and the state machine's thread executes the tasks
  * in order. When that thread dies, its state is lost, and all unanswered and later calls fail with
- * STATE_MACHINE_FAILED. The worker then decides whether to start another host.
+ * STATE_MACHINE_FAILED. The worker then decides whether to start another host. The named logs of an embedded node are
+ * no user code, and so run inline (inline-thread.ts).
  *
  * - The interface that state machines implement: contract.ts, built-in-contract.ts, frozen-state.ts, entry.ts.
  * - In the worker's thread: machine-thread.ts and thread-pool.ts start the thread, watchdog.ts detects a stuck state
  *   machine, crash-history.ts and replay-file.ts remember causes of crashes, failed-loads.ts tells faulty code from a
  *   shortage, and running-code.ts follows the code upgrades in the log.
  * - Between the threads: tasks.ts defines the messages, and flat-messages.ts, mailbox.ts and block-feed.ts carry them.
- * - In the state machine's thread: thread.ts is the main loop, runner.ts applies entries, sessions.ts detects repeated
- *   calls, result-writer.ts encodes the results, and slicer.ts writes the snapshot of a frozen state.
+ * - In the state machine's thread: thread.ts is the main loop, executor.ts executes the tasks, runner.ts applies entries,
+ *   sessions.ts detects repeated calls, result-writer.ts encodes the results, and slicer.ts writes the snapshot of a
+ *   frozen state.
  * - code.ts, bundle.ts and programs/ bundle, identify and load code. memory/ measures how much memory the state needs.
  */
 
@@ -39,7 +41,8 @@ import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { forgetFailedLoads, judgeFailedLoad } from './failed-loads.ts';
 import { type FlatTask, flattenApply, flattenRead, packTask, unflattenResults } from './flat-messages.ts';
-import { MachineThread, type MachineThreadOptions } from './machine-thread.ts';
+import { InlineThread } from './inline-thread.ts';
+import { MachineThread, type MachineThreadOptions, type TaskQueue } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { areOtherMachines, logIsForOtherMachine, RunningCode } from './running-code.ts';
@@ -118,6 +121,11 @@ export interface MachineOptions {
    * @internal
    */
   readonly oldestVersion?: number;
+  /**
+   * Runs a built-in state machine in the worker's thread. Its copies still get threads of their own.
+   * @internal
+   */
+  readonly isInline?: boolean;
 }
 
 export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOptions, 'execArgv'> {
@@ -165,7 +173,7 @@ export class MachineHost {
   readonly #staging = { tasks: new StagingBuffer(), results: new StagingBuffer() };
   #digests: readonly StateDigest[] = [];
   #nextRun = 1;
-  readonly #thread: MachineThread;
+  readonly #thread: TaskQueue;
   readonly #runWatchdog: Watchdog;
   readonly #loadWatchdog: Watchdog;
   readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
@@ -731,7 +739,8 @@ export class MachineHost {
   }
 }
 
-function startThread(options: MachineThreadOptions): MachineThread {
+function startThread(options: MachineThreadOptions & Pick<MachineOptions, 'isInline'>): TaskQueue {
+  if (options.isInline === true && !options.isCopy) return new InlineThread(options);
   try {
     return new MachineThread(options);
   } catch (cause) {

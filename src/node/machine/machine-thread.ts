@@ -17,6 +17,8 @@ import { openPool, type PoolOptions } from './thread-pool.ts';
 /** The threads of this process that hold a temporary second copy of a state, for example to verify a snapshot. */
 const copies = new Set<MachineThread>();
 
+export const hasCopies = (): boolean => copies.size > 0;
+
 export interface MachineThreadOptions extends PoolOptions {
   readonly gauge: MemoryGauge;
   readonly isCopy: boolean;
@@ -25,7 +27,22 @@ export interface MachineThreadOptions extends PoolOptions {
   died(cause: unknown): void;
 }
 
-export class MachineThread {
+/** Where a `MachineHost` sends its tasks. */
+export interface TaskQueue {
+  /** @param isIdle - True if all earlier tasks were answered. */
+  post(
+    task: Task | PackedTask | TaskAfterCodes,
+    transfer: readonly (ArrayBuffer | MessagePort)[],
+    isIdle: boolean,
+  ): void;
+  /** Sets whether the thread keeps the process alive. It should do so only while it is busy. */
+  keepAlive(isBusy: boolean): void;
+  /** Ends the state machine. The `died` handler is then called with `cause`. */
+  terminate(cause: unknown): void;
+  stop(): Promise<void>;
+}
+
+export class MachineThread implements TaskQueue {
   readonly #pool: Piscina;
   readonly #gauge: MemoryGauge;
   readonly #mailbox: Mailbox;
@@ -57,23 +74,21 @@ export class MachineThread {
     this.#pool.run({ port: port2, words } satisfies Mailbox, { transferList: [port2] }).catch(report);
   }
 
-  /** @param isIdle - True if the thread has answered all earlier tasks. */
   post(
     task: Task | PackedTask | TaskAfterCodes,
     transfer: readonly (ArrayBuffer | MessagePort)[],
     isIdle: boolean,
   ): void {
-    this.#gauge.publishHostUse(copies.size > 0);
+    this.#gauge.publishHostUse(hasCopies());
     send(this.#mailbox, task, transfer, isIdle);
   }
 
-  /** Sets whether the thread keeps the process alive. It should do so only while it is busy. */
   keepAlive(isBusy: boolean): void {
     if (isBusy) this.#mailbox.port.ref();
     else this.#mailbox.port.unref();
   }
 
-  /** Ends the thread, even in the middle of an endless loop. The `died` handler is then called with `cause`. */
+  /** Ends the thread, even in the middle of an endless loop. */
   terminate(cause: unknown): void {
     this.#cause = cause;
     for (const thread of this.#pool.threads) void thread.terminate();

@@ -131,11 +131,16 @@ export class EntryNotes {
     if (descriptor === null || index === this.#noted) return;
     this.#noted = index;
     if (Atomics.load(this.#isOver, 0) === 1) {
-      this.#descriptor = null;
-      ignoringErrors(() => closeSync(descriptor));
+      this.close();
       return;
     }
     const bytes = u64.encode(index);
     ignoringErrors(() => writeSync(descriptor, bytes, 0, bytes.length, 0));
+  }
+
+  close(): void {
+    const descriptor = this.#descriptor;
+    this.#descriptor = null;
+    if (descriptor !== null) ignoringErrors(() => closeSync(descriptor));
   }
 }

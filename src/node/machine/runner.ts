@@ -1,5 +1,5 @@
 /**
- * Calls the state machine for the tasks that its thread receives (see thread.ts): applies committed entries in order,
+ * Calls the state machine for the tasks that its thread receives (see executor.ts): applies committed entries in order,
  * answers queries, and takes and restores snapshots.
  *
  * An error that a command throws becomes the result of that command (R33), unless it is a failed allocation
@@ -27,7 +27,7 @@ import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeResults } from '../../wire/results.ts';
 import { encodeBlocks, PieceReader } from '../../wire/snapshot-format.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
-import type { BuiltInStateMachine } from './built-in-contract.ts';
+import { type BuiltInStateMachine, RESTORE_IN_STEPS } from './built-in-contract.ts';
 import type { CodeChange, EntryContext } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
@@ -58,6 +58,16 @@ export function* machinePieces(blocks: Iterable<Uint8Array>): Generator<Uint8Arr
   new Sessions().restore(pieces);
   pieces.next();
   yield* pieces.rest();
+}
+
+function* restoringOf(
+  machine: BuiltInStateMachine,
+  pieces: Iterable<Uint8Array>,
+  change?: CodeChange,
+): Generator<void, void> {
+  const steps = machine.restore![RESTORE_IN_STEPS];
+  if (steps === undefined) machine.restore!(pieces, change);
+  else yield* steps(pieces);
 }
 
 /** A `FrozenState` of the runner and its state machine together. The runner's own pieces are plain bytes. */
@@ -113,11 +123,11 @@ export class Runner {
     for (const batch of batches) {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       this.#sessions.advance(batch.timestampMillis);
+      if (batch.opens !== undefined)
+        this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
       if (batch.sectionBytes === null) {
         sectionBytes.push(null);
         if (batch.nodeMajor !== undefined) this.#recordNodeVersion(batch.nodeMajor);
-        if (batch.opens !== undefined)
-          this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
         if (batch.restored !== undefined)
           this.#applyRestoreMark(batch.restored, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
       } else {
@@ -253,13 +263,13 @@ export class Runner {
 
   /**
    * Restores a snapshot of the state after the entry `index`. Must be called before the first `apply`. If it throws,
-   * the state is unusable.
+   * the state is unusable. Like `upgrading`, it yields wherever the work may pause.
    */
-  restore(index: number, blocks: Iterable<Uint8Array>): void {
+  *restoring(index: number, blocks: Iterable<Uint8Array>): Generator<void, void> {
     assert(this.#machine.restore !== undefined && this.#appliedIndex === 0, 'a new state machine is restored');
     const pieces = new PieceReader(blocks);
     this.#restoreOwn(index, pieces);
-    this.#machine.restore(pieces.rest());
+    yield* restoringOf(this.#machine, pieces.rest());
     pieces.end();
   }
 
@@ -282,7 +292,7 @@ export class Runner {
    * rethrows, and the old machine stays in use.
    * @param isFirst - True if no command has been applied yet. `machine` then starts from its own initial state.
    */
-  upgradeCode(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
+  *upgrading(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): Generator<void, void> {
     // A log that was restored empty has its mark before the entry that names its code. A worker that was started with
     // that code has applied the mark to the machine that it keeps, so a worker that replaces its machine must do so too.
     if (isFirst) for (const { mark, entry } of this.#restores) machine.clusterRestored?.(mark, entry);
@@ -290,7 +300,7 @@ export class Runner {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
       const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));
-      machine.restore(pieces.rest(), change);
+      yield* restoringOf(machine, pieces.rest(), change);
       pieces.end();
     }
     this.#machine = machine;

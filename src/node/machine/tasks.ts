@@ -56,7 +56,7 @@ export const machineBatch = (
   section: kind === 'command' ? batchSection(bytes) : null,
   wantsResults,
   skipped,
-  opens: kind === 'noop' ? 0 : kind === 'outOfLineValue' && place?.offset === 0 ? place.dataBlob : undefined,
+  opens: kind === 'noop' ? 0 : place?.offset === 0 ? place.dataBlob : undefined,
   restored,
   nodeMajor: note?.kind === 'mark' ? note.nodeMajor : codeUpgrade && nodeMajorIn(codeUpgrade),
   engineHashes: note?.kind === 'engine' ? note.hashes : undefined,

@@ -68,6 +68,7 @@ export type SharedJournal = Pick<
   | 'grantFastPath'
   | 'renewFastPath'
   | 'revokeFastPath'
+  | 'offerToFastPath'
 >;
 
 /**
@@ -269,7 +270,7 @@ export class JournalStore implements LogStore {
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
     // The caller needs the content of all bulk batches after `stubsThrough`. But `readStubs` leaves that content out,
     // so a read of stubs must stop at the first such batch.
-    const firstBulk = (after: number): number => this.findBulk(after + 1, to)?.index ?? to + 1;
+    const firstBulk = (after: number): number => this.findBulk(after + 1, to)[0]?.firstIndex ?? to + 1;
     const asStubs = from <= stubsThrough;
     const last = asStubs ? firstBulk(stubsThrough) - 1 : to;
     const reading = asStubs ? this.readStubs(from, maxBytes) : this.readBytes(from, maxBytes);
@@ -289,9 +290,9 @@ export class JournalStore implements LogStore {
     return this.#journal.readStubs(this.#sublog, from, maxBytes);
   }
 
-  /** Finds the first batch in this range that carries an out-of-line value. See `Journal.findBulk`. */
-  findBulk(from: Index, to: Index): BatchLocation | undefined {
-    return this.#journal.findBulk(this.#sublog, from, to);
+  /** Finds the first batches in this range that carry out-of-line values. See `Journal.findBulk`. */
+  findBulk(from: Index, to: Index, maxCount = 1): readonly BatchLocation[] {
+    return from <= to ? this.#journal.findBulk(this.#sublog, from, to, maxCount) : [];
   }
 
   damage(): readonly IndexRange[] {

@@ -19,7 +19,9 @@
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
+import { scribeKey } from '../../core/messages.ts';
 import type { Configuration, EntryId, ScribeMember } from '../../core/types.ts';
+import type { Shortcut } from '../../net/links/links.ts';
 import type { Security, SharingSecurity } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import { CLUSTER_SUBLOG, type RecoveryReport } from '../../storage/journal-types.ts';
@@ -39,6 +41,8 @@ export class ScribeNode {
   readonly metrics: ScribeMetrics;
   /** Resolves with the error if the journal or an internal check fails. The scribe then acknowledges nothing more. */
   readonly failed: Promise<unknown>;
+  /** @internal */
+  readonly shortcut: Shortcut;
   readonly #host: ScribeHost;
   readonly #log: ScribeLog;
   readonly #loader: ShardLoader;
@@ -46,6 +50,10 @@ export class ScribeNode {
 
   private constructor(host: ScribeHost, log: ScribeLog, loader: ShardLoader) {
     this.#loader = loader;
+    this.shortcut = {
+      key: scribeKey(host.identity.storageUuid),
+      takes: (frame) => host.journal.offerToFastPath(CLUSTER_SUBLOG, frame),
+    };
     this.address = host.address;
     this.report = host.report;
     this.metrics = host.metrics;

@@ -42,7 +42,7 @@ export interface BuiltInService extends Service {
   /**
    * Called with each batch when this worker learns that it is committed, if the service is running then. Clients'
    * writes wait for this hook, so it must be quick. The hook must not call the worker, and must copy any bytes that it
-   * keeps. A batch of the kind `outOfLineValue` may be a stub, which is the batch without its content.
+   * keeps. A batch may be a stub, which lacks the batch's body or its piece of an out-of-line value.
    */
   batchCommitted?(batch: Batch): void;
   /**
@@ -193,11 +193,26 @@ export interface BuiltInContext extends WorkerContext {
 /** How a leader treats the out-of-line values of commands. */
 export interface OutOfLinePolicy extends DataBlobLimits {
   /**
-   * Validates a command and its out-of-line value, given as consecutive parts, before they enter the log. No code
+   * Validates a command and its out-of-line value before they enter the log. No code
    * inspects the value later. The bytes are valid only during the call. If this throws, the command is not executed,
    * and its caller gets BAD_OPTION with the thrown message.
    */
-  check?(command: Uint8Array, outOfLineValue: readonly Uint8Array[]): void;
+  check?(command: Uint8Array, outOfLineValue: Uint8Array): void;
+  /** Lets values travel in the bodies of batches (wire/batch/body.ts). Without it, each value is logged in pieces. */
+  readonly bodies?: BodyPolicy;
+}
+
+export interface BodyPolicy {
+  /** The leader writes the batch's time as a u64 at this offset of each value. `check` must leave room for that. */
+  readonly timeOffset: number;
+  /**
+   * Whether the state allows bodies, which workers and scribes of release 0.4.0 cannot read.
+   * - `unknown`: the service is finding out. Values wait until it calls `resumeWrites`.
+   * - `refused`: the state machine has a version that such workers can run.
+   * - `allowed`: only newer workers can run it. Bodies begin once every scribe is known to be newer too.
+   * - `begun`: the log has had a body.
+   */
+  readonly state: 'unknown' | 'refused' | 'allowed' | 'begun';
 }
 
 /** The data blobs that a state needs. */

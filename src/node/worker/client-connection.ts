@@ -14,7 +14,6 @@ import type { JoinRequest } from '../../net/rpc/ask-to-join.ts';
 import type { Connection } from '../../net/rpc/connection.ts';
 import type { Usage } from '../../net/rpc/probes.ts';
 import { answerRequests } from '../../net/rpc/serve.ts';
-import type { OutOfLineValue } from '../../wire/batch/bulk.ts';
 import type { EntryWriter } from '../../wire/batch/entries.ts';
 import {
   type ClientReply,
@@ -50,6 +49,7 @@ const SMALL_RESULTS_BYTES = 64 * 1024;
 /** The requests that a worker relays for a client that cannot reach the leader. Reads need no relay. */
 const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set([
   'propose',
+  'proposeWithBody',
   'proposeOutOfLine',
   'proposeSynthetic',
   'changeMembers',
@@ -146,12 +146,12 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
    * Passes a request on to the leader, and the reply back. The leader sees only this worker's certificate. That is safe
    * because `answerRequests` has already checked the client's permissions, by the same rules as the leader would.
    */
-  const relay = (leader: Connection, message: ClientRequest, outOfLineValue: OutOfLineValue | undefined): void => {
+  const relay = (leader: Connection, message: ClientRequest, outOfLineValue: Uint8Array | undefined): void => {
     const { request } = message;
     leader
       .request((number) =>
-        message.kind === 'proposeOutOfLine'
-          ? encodeWithOutOfLineValue({ ...message, request: number }, outOfLineValue!)
+        outOfLineValue !== undefined && 'section' in message
+          ? encodeWithOutOfLineValue({ ...message, request: number }, outOfLineValue, leader.protocol)
           : encodeRequest({ ...message, request: number }),
       )
       .then((reply) => (reply.kind === 'proposed' ? { ...reply, results: fitted(reply.results, reply.count) } : reply))
@@ -186,8 +186,9 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
       valueReceiver.add(message.piece);
       return;
     }
-    const outOfLineValue =
+    const inPieces =
       message.kind === 'proposeOutOfLine' ? valueReceiver.finish(message.outOfLineBytes, message.piece) : undefined;
+    const outOfLineValue = message.kind === 'proposeWithBody' ? message.value : inPieces;
     const leader = unreached !== null && RELAYED.has(message.kind) ? (backend.relayTo?.(unreached) ?? null) : null;
     outstanding++;
     if ((message.kind === 'query' ? queries + 1 : outstanding - queries) > MAX_OUTSTANDING) {
@@ -250,7 +251,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
       refuse(request, new ScriptoriumError('SNAPSHOT_REFUSED', 'this is a worker; scribes store the snapshots'));
     } else {
       const { section, deadlineMillis, evenIfFull } = message;
-      const count = message.kind === 'proposeOutOfLine' ? 1 : message.count;
+      const count = 'count' in message ? message.count : 1;
       const settle = (settlement: Settlement): void => {
         if (settlement.kind === 'failed') refuse(request, settlement.error);
         else {

@@ -26,6 +26,7 @@ import { URGENT_MILLIS } from '../../core/timing.ts';
 import {
   type Batch,
   type Index,
+  isBulk,
   type LoggedConfiguration,
   lastIndex,
   type SnapshotBase,
@@ -268,7 +269,7 @@ export class WorkerDriver {
     return this.#proposals.uncommitted;
   }
 
-  get proposals(): Pick<Proposals, 'pendingBytes' | 'dataBlobLimits' | 'beforeAnswers'> {
+  get proposals(): Pick<Proposals, 'pendingBytes' | 'dataBlobLimits' | 'bodyTimeOffset' | 'beforeAnswers'> {
     return this.#proposals;
   }
 
@@ -567,7 +568,7 @@ export class WorkerDriver {
     this.#dataBlobTimer.want(this.#proposals.dataBlobClosesAt);
     // No caller waits for a piece of an out-of-line value alone. The step goes on to append the command behind the last
     // piece, so send both together: they then share an fsync, a reply, and a trip to the state machine.
-    const isPiece = batch.place !== undefined;
+    const isPiece = isBulk(batch.kind);
     if (isPiece) this.#options.links.cork();
     this.step({ kind: 'propose', batch });
     if (isPiece) this.#options.links.uncork();

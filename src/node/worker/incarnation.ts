@@ -92,6 +92,7 @@ export class WorkerIncarnation {
       alarms: options.alarms,
       clock: systemClock,
       configuration: () => this.#driver?.core.configuration.configuration,
+      ownScribe: options.ownScribe,
       copyFrames: true, // copy received batches: the worker keeps them, but the receive buffer is reused
       handlers: {
         linkUp: (from, peer) => this.#linkUp(from, peer),
@@ -339,6 +340,7 @@ export class WorkerIncarnation {
         members: this.#members,
         adminCommands,
         host: this.host,
+        links: this.#links,
         incarnation: this.identity.incarnation,
         learners: () => this.#learners,
         changeMembers: (change, begin) => this.#changeMembers(change, begin),

@@ -22,6 +22,7 @@ import {
 import type { Wakeups } from '../../base/periodic-task.ts';
 import { REPLACE_AFTER_MILLIS } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
+import type { LinksOptions } from '../../net/links/links.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { ADDRESSES, CLUSTER_ID, SHARD, WORKER_ID, ZONE } from '../../net/rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
@@ -62,6 +63,11 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    * @internal
    */
   readonly directory?: string | undefined;
+  /**
+   * Returns the scribe that runs in the worker's thread, if there is one now.
+   * @internal
+   */
+  readonly ownScribe?: LinksOptions['ownScribe'];
   /** Scribes to contact at startup, at least one, as `host:port`. Later the worker uses those that the log lists. */
   readonly scribes: readonly string[];
   /** Port to listen on. It must not be 0: other servers find this worker by its port. */
@@ -211,11 +217,17 @@ const checkMachineFields = optionsCheck<MachineOptions>({
   memoryBytes: integer(1),
   version: integer(1, 99_999_999),
   oldestVersion: integer(1, 99_999_999),
+  isInline: BOOLEAN,
 });
 
 const checkMachine: typeof checkMachineFields = (machine, path) => {
   checkMachineFields(machine, path);
-  const { name, version } = machine as MachineOptions;
+  const { name, version, isInline } = machine as MachineOptions;
+  if (isInline === true && version === undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'machine.isInline: only a built-in state machine runs inline; leave it out',
+    );
   if (name !== undefined && version === undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
@@ -264,6 +276,7 @@ export const WORKER_RULES: Rules<BareWorkerOptions> = {
   shard: SHARD,
   shardLabel: TEXT,
   directory: TEXT,
+  ownScribe: FUNCTION,
   scribes: required(ADDRESSES),
   port: required({
     ...integer(1, 65_535),

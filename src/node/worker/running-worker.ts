@@ -7,6 +7,7 @@ import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { ScriptoriumError } from '../../base/errors.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import type { CodeUpgrade, Incarnation, Index, MachineCode, SnapshotBase } from '../../core/types.ts';
+import type { Links } from '../../net/links/links.ts';
 import type { Peers } from '../../net/rpc/peers.ts';
 import type { Program } from '../machine/code.ts';
 import type { MachineHost } from '../machine/host.ts';
@@ -25,6 +26,7 @@ export interface RunningWorker {
   readonly adminCommands: AdminCommands;
   readonly host: StateHost;
   readonly peers: Peers;
+  readonly links: Pick<Links, 'protocolOf'>;
   /** Aborted when the incarnation ends. */
   readonly signal: AbortSignal;
   /** For raising alarms that are cleared when the incarnation ends. */

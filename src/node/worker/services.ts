@@ -11,6 +11,8 @@ import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { PeriodicTask } from '../../base/periodic-task.ts';
+import { scribeKey } from '../../core/messages.ts';
+import { membersOf } from '../../core/quorum.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { type DataBlobStore, openDataBlobStore } from '../../net/rpc/data-blobs.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
@@ -20,17 +22,17 @@ import type { Metric } from '../../net/status/histogram.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
-import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../wire/batch/bulk.ts';
-import { ENTRY_HEADER_BYTES, EntryWriter, iterateEntries } from '../../wire/batch/entries.ts';
+import { commandStart, ENTRY_HEADER_BYTES, EntryWriter } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { type DataBlobCatalog, deadBy } from '../../wire/data-blob.ts';
+import { PROTOCOL_WITH_BODIES } from '../../wire/handshake.ts';
 import { Client } from '../client/client.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
 import type { Program } from '../machine/code.ts';
 import { textOf } from '../machine/result-writer.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
-import type { Answering, BuiltInContext, ColdTier, LiveDataBlobs } from './built-in-service.ts';
+import type { Answering, BuiltInContext, ColdTier, LiveDataBlobs, OutOfLinePolicy } from './built-in-service.ts';
 import { Admission } from './proposals/admission.ts';
 import { OutOfLineSpace } from './proposals/out-of-line-space.ts';
 import type { Proposal } from './proposals/proposals.ts';
@@ -63,6 +65,8 @@ export class Services {
   #all: readonly SupervisedService[] = [];
   /** The services that are not dormant. Only these lie on the path of a call. */
   #running: readonly SupervisedService[] = [];
+  /** The policy that has accepted the latest out-of-line value. Its limits have been checked. */
+  #policy: OutOfLinePolicy | undefined;
 
   constructor(worker: RunningWorker, snapshots: Snapshots, scheduler: SnapshotScheduler) {
     const { options, driver } = worker;
@@ -91,7 +95,7 @@ export class Services {
       admit: (bytes, outOfLineBytes) =>
         driver.core.role !== 'leader' || worker.signal.aborted
           ? null
-          : (this.#whyNotAdmitted(bytes) ?? (outOfLineBytes > 0 ? this.#outOfLineSpace.admit(outOfLineBytes) : null)),
+          : (this.#whyNotAdmitted(bytes) ?? (outOfLineBytes > 0 ? this.#whyValueWaits(outOfLineBytes) : null)),
       isFullFor: (outOfLineBytes) => this.#outOfLineSpace.isFullFor(outOfLineBytes),
       propose: (proposal) => driver.propose(proposal),
     });
@@ -241,7 +245,7 @@ export class Services {
   }
 
   /** Returns the error for a proposal whose out-of-line value cannot be accepted; null if it is accepted. */
-  #whyNoOutOfLineValue(proposal: Proposal, { length, pieces }: OutOfLineValue): ScriptoriumError | null {
+  #whyNoOutOfLineValue(proposal: Proposal, value: Uint8Array): ScriptoriumError | null {
     const { driver } = this.#worker;
     if (driver.core.role !== 'leader') return driver.notLeader();
     const owner = this.#dataBlobOwners.find((service) => service.mayHave('outOfLineValues'));
@@ -254,22 +258,34 @@ export class Services {
     try {
       if (policy === undefined)
         throw new Error('only named logs accept out-of-line values, and this cluster runs no named logs');
-      checkArgument('outOfLineValues.dataBlobBytes', policy.dataBlobBytes, integer(1));
-      checkArgument('outOfLineValues.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
-      driver.proposals.dataBlobLimits = policy;
+      if (policy !== this.#policy) {
+        checkArgument('outOfLineValues.dataBlobBytes', policy.dataBlobBytes, integer(1));
+        checkArgument('outOfLineValues.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
+        driver.proposals.dataBlobLimits = policy;
+        this.#policy = policy;
+      }
       const writer = new EntryWriter(proposal.bytes);
       proposal.write(writer);
-      const [command] = iterateEntries(writer.take().section);
-      policy.check?.(
-        command!,
-        pieces.map((piece, at) =>
-          piece.subarray(0, Math.min(OUT_OF_LINE_PIECE_BYTES, length - at * OUT_OF_LINE_PIECE_BYTES)),
-        ),
-      );
+      const { section } = writer.take();
+      policy.check?.(section.subarray(commandStart(section, 0)), value);
       return null;
     } catch (error) {
       return new ScriptoriumError('BAD_OPTION', `the out-of-line value is refused: ${textOf(error)}`);
     }
+  }
+
+  /** Returns why an out-of-line value of this size must wait, or null. Lets batches have bodies once they may. */
+  #whyValueWaits(bytes: number): string | null {
+    const { driver, links } = this.#worker;
+    const bodies = this.#policy?.bodies;
+    if (bodies !== undefined && driver.proposals.bodyTimeOffset === null) {
+      if (bodies.state === 'unknown') return 'the leader is still applying the log';
+      const scribes = membersOf(driver.core.configuration.configuration).map((member) => scribeKey(member.storageUuid));
+      const doScribesKnow = scribes.every((key) => links.protocolOf(key) >= PROTOCOL_WITH_BODIES);
+      if (bodies.state === 'begun' || (bodies.state === 'allowed' && doScribesKnow))
+        driver.proposals.bodyTimeOffset = bodies.timeOffset;
+    }
+    return this.#outOfLineSpace.admit(bytes);
   }
 
   #whyFull(isSynthetic: boolean): ScriptoriumError | null {

@@ -7,7 +7,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { type Batch, type Configuration, type EntryId, type Index, lastIndex } from '../../core/types.ts';
-import { readBlob, writeBlob } from '../../net/rpc/blobs.ts';
+import { readDataBlob, writeBlob } from '../../net/rpc/blobs.ts';
 import {
   type DataBlobList,
   findDataBlobs,
@@ -21,7 +21,7 @@ import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readChunk, readSnapshotBlobs } from '../../net/rpc/snapshots.ts';
 import type { Access } from '../../net/security.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
-import { encodePieces } from '../../wire/blob.ts';
+import { BLOB_BLOCK_BYTES, encodePieces } from '../../wire/blob.ts';
 import { type DataBlobCatalog, NO_CATALOG } from '../../wire/data-blob.ts';
 import type { Chunk, Snapshot } from '../../wire/snapshot.ts';
 import type { Program } from '../machine/code.ts';
@@ -148,9 +148,7 @@ export class HistoryOnScribes implements StoredHistory {
       if (size === 0) throw new ScriptoriumError(absence, `no reachable scribe has data blob ${id}`);
       if (verifiesEnd && sources.length < enough)
         throw new ScriptoriumError(absence, `too few scribes still have data blob ${id} to tell where it ends`);
-      const parts: Uint8Array[] = [];
-      for await (const { data } of readBlob(this.#voters, id, size)) parts.push(data);
-      return parts;
+      return await readDataBlob(this.#voters, id, size);
     };
   }
 
@@ -170,8 +168,10 @@ export class HistoryOnScribes implements StoredHistory {
         status,
         live: new Set(list.catalog.live),
         dataBlobs: new Map(list.dataBlobs.map((dataBlob) => [dataBlob.id, dataBlob])),
-        store: async (id, bytes) =>
-          void (await writeBlob([link], 1, { kind: 'dataBlob', id, size: bytes.length }, encodePieces([bytes]))),
+        store: async (id, bytes) => {
+          const exactness = bytes.length % BLOB_BLOCK_BYTES !== 0 && { isExact: true };
+          await writeBlob([link], 1, { kind: 'dataBlob', id, size: bytes.length, ...exactness }, encodePieces([bytes]));
+        },
         release: async (ids) => void (await ask(link, { kind: 'releaseDataBlobs', ids }, 'noted')),
       } satisfies DataBlobHolder;
     });

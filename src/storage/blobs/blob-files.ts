@@ -7,16 +7,19 @@
  * The blocks of a blob lie in one or both of two places:
  * - In the blob's own file, which holds the blocks, then their checksums, then a trailer. The checksums are salted with
  *   the blob's id, the block's position and the cluster's id, so that a block in the wrong place fails its check.
- * - In the journal's segments, if the bytes arrived in the log as out-of-line values (kept-segments.ts). The blocks
- *   that arrived in one log entry form a "run". Later entries may add further runs. The copy has gaps if this scribe
- *   has skipped a part of the log.
+ * - In the journal's segments, if the bytes arrived in the log as out-of-line values (kept-segments.ts). They form
+ *   "runs" (runs.ts), which later entries may lengthen. The copy has gaps if this scribe has skipped a part of the log.
  *
- * If a blob lies in both places, its own file holds the first blocks, and the runs hold the rest.
+ * If a blob lies in both places, its own file holds the first bytes, and the runs hold the rest.
+ *
+ * A data blob of out-of-line values may end inside a block, and another scribe's copy may go on from there. So a copy
+ * knows its length in bytes. It pads its last block with zeros only for a reader that needs none of the missing bytes.
  *
  * object-store.ts adds the metadata of snapshots and bundles. folder.ts manages the folder and its small files,
  * new-file.ts writes a file atomically, and open-files.ts caches the files that are open for reading.
  */
 import { readdir } from 'node:fs/promises';
+import { sumBlocks } from '../../base/addon/addon.ts';
 import { allEnded, Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
@@ -24,10 +27,12 @@ import {
   BLOB_BLOCK_BYTES,
   type BlobId,
   type BlockRange,
+  blocksBetween,
   blocksIn,
   blocksOfAll,
   checked,
   describeBlob,
+  neededEndOf,
   type Piece,
   type Pieces,
   partOf,
@@ -38,7 +43,9 @@ import {
   toggleSalt,
 } from '../../wire/blob.ts';
 import type { ListedDataBlob } from '../../wire/blob-protocol.ts';
+import { u32At } from '../../wire/byte-reader.ts';
 import { checkedPieces } from '../../wire/checked-blocks.ts';
+import { u32 } from '../../wire/codec.ts';
 import {
   DATA_BLOB_CATALOG,
   type DataBlobCatalog,
@@ -49,12 +56,15 @@ import {
 import type { Totals } from '../../wire/objects.ts';
 import { cannotRead, codeOf, unlessAbsent } from '../file-errors.ts';
 import { type BlobFolder, FRAMING_BYTES, shardsAmong } from './folder.ts';
-import { KeptSegments, type Run, type ShardSegments } from './kept-segments.ts';
+import { KeptSegments, type ShardSegments } from './kept-segments.ts';
 import { type OpenFile, OpenFiles, type Paths } from './open-files.ts';
+import { type LoggedRange, Run, readRun } from './runs.ts';
 
 const CATALOG_FILE = 'CATALOG';
 /** Checksums are read from the disk, and cached, for this many blocks at a time. */
 const TABLE_BLOCKS = 1024;
+/** The trailer of a file whose blob ends inside a block also has the blob's length, as a u32. */
+const LENGTH_BYTES = 4;
 /** If a read fails with one of these codes, the copy counts as damaged, and should be replaced by a new copy. */
 const DAMAGE = ['CORRUPT', 'ENOENT', 'EIO', 'EBADMSG', 'EACCES'];
 
@@ -65,44 +75,58 @@ export const idOfFile = (name: string): BlobId | null =>
 
 /** This disk's copy of a blob. */
 class Copy {
-  /** The number of blocks in the blob's own file; 0 if it has none. */
-  readonly ownBlocks: number;
-  /** The parts of the blob that lie in the journal's segments, sorted by their first block. */
+  /** The length of what the blob's own file holds; 0 if it has none. */
+  readonly ownBytes: number;
+  /** The parts of the blob that lie in the journal's segments, sorted by their offsets. */
   readonly runs: Run[];
   isDamaged = false;
 
-  constructor(ownBlocks: number, runs: Run[] = []) {
-    this.ownBlocks = ownBlocks;
+  constructor(ownBytes: number, runs: Run[] = []) {
+    this.ownBytes = ownBytes;
     this.runs = runs;
   }
 
-  /** The length of the copy in blocks, including any gaps. */
+  get ownBlocks(): number {
+    return blocksIn(this.ownBytes);
+  }
+
+  /** The length of the copy, including any gaps. */
+  get bytes(): number {
+    return this.runs.at(-1)?.end ?? this.ownBytes;
+  }
+
   get blocks(): number {
-    const last = this.runs.at(-1);
-    return last === undefined ? this.ownBlocks : last.block + last.blocks;
+    return blocksIn(this.bytes);
   }
 
   /** True if the copy has no gap and no known damage. It may still be shorter than another scribe's copy. */
   get isWhole(): boolean {
-    return !this.isDamaged && this.runs.reduce((sum, run) => sum + run.blocks, this.ownBlocks) >= this.blocks;
+    const { runs, ownBytes } = this;
+    return !this.isDamaged && runs.every(({ offset }, at) => offset <= (runs[at - 1]?.end ?? ownBytes));
   }
 
-  runAt(block: number): Run | undefined {
-    const run = this.runs.findLast((candidate) => candidate.block <= block);
-    return run !== undefined && block < run.block + run.blocks ? run : undefined;
+  /** Returns the position in `runs` of the last run that begins at or before the byte `offset`, or -1. */
+  lastRunFrom(offset: number): number {
+    return this.runs.findLastIndex((run) => run.offset <= offset);
+  }
+
+  runAt(offset: number): Run | undefined {
+    const run = this.runs[this.lastRunFrom(offset)];
+    return run !== undefined && offset < run.end ? run : undefined;
   }
 }
 
 /** Hears where on the disk the blocks of each data blob lie. */
 interface PlaceWatcher {
-  /** The data blob now has no runs, and `ownBlocks` blocks in its own file. That is 0 if it has no such file. */
-  reset(dataBlob: number, ownBlocks: number): void;
-  /** The data blob has gained this run, or the run has moved. */
-  added(run: Run): void;
+  /** The data blob now has no runs, and `ownBytes` in its own file. That is 0 if it has no such file. */
+  reset(dataBlob: number, ownBytes: number): void;
+  /** The data blob has gained this range, or the range has moved. */
+  added(range: LoggedRange): void;
 }
 
-/** Completes a written file, and makes it this disk's copy of the blob `id`, in place of any earlier copy. */
-export type Finish = (id: BlobId) => Promise<void>;
+/** Completes a written file, and makes it this disk's copy of the blob `id`, in place of any earlier copy.
+ * `bytes` is the length of a data blob that ends inside its last block. */
+export type Finish = (id: BlobId, bytes?: number) => Promise<void>;
 
 /** One shard's part of a `BlobDisk`. */
 export interface ShardBlobDisk {
@@ -189,10 +213,8 @@ export class BlobFiles {
   }
 
   get dataBlobs(): readonly ListedDataBlob[] {
-    return [...this.#copies].flatMap(([id, { blocks, isWhole, runs }]) =>
-      typeof id === 'number'
-        ? { id, size: blocks * BLOB_BLOCK_BYTES, isWhole, lastIndex: runs.at(-1)?.index ?? 0 }
-        : [],
+    return [...this.#copies].flatMap(([id, { bytes, isWhole, runs }]) =>
+      typeof id === 'number' ? { id, size: bytes, isWhole, lastIndex: runs.at(-1)?.index ?? 0 } : [],
     );
   }
 
@@ -203,26 +225,30 @@ export class BlobFiles {
     return pieceBytesOf(blocks);
   }
 
-  find(id: BlobId): Readonly<Pick<Copy, 'blocks' | 'isDamaged' | 'isWhole' | 'ownBlocks' | 'runs'>> | undefined {
+  find(
+    id: BlobId,
+  ): Readonly<Pick<Copy, 'blocks' | 'bytes' | 'isDamaged' | 'isWhole' | 'ownBytes' | 'runs'>> | undefined {
     return this.#copies.get(id);
   }
 
   /**
-   * Registers a run that was found in the log. If the journal is open for writing, the caller must first have called
-   * `kept.hold` for the run's segment, so that the journal does not reuse the segment.
+   * Registers a range that was found in the log. If the journal is open for writing, the caller must first have called
+   * `kept.hold` for the range's segment, so that the journal does not reuse the segment.
    *
-   * If the same run is already registered at another place on the disk, the new place replaces the old one. This
-   * happens when the run's batch was damaged, and the repair has written the batch to a new place in the journal.
+   * If the same range is already registered at another place on the disk, the new place replaces the old one. This
+   * happens when the range's batch was damaged, and the repair has written the batch to a new place in the journal.
    */
-  addRun(run: Run): void {
-    const copy = this.#copies.get(run.dataBlob);
-    const known = copy?.runAt(run.block);
-    if (known?.index === run.index && (known.segment !== run.segment || known.position !== run.position)) {
-      copy!.runs[copy!.runs.indexOf(known)] = run;
-      this.kept.add(run, known);
-    } else if (this.#takes(run)) this.kept.add(run);
-    else return;
-    this.#watcher?.added(run);
+  addRange(range: LoggedRange): void {
+    const { dataBlob, offset, index, segment, position } = range;
+    const copy = this.#copies.get(dataBlob);
+    const run = copy?.runAt(offset);
+    const known = run?.ranges(offset, offset + 1)[0];
+    if (known?.index === index && (known.segment !== segment || known.position !== position)) {
+      copy!.runs.splice(copy!.runs.indexOf(run!), 1);
+      this.kept.dropStale(run!);
+      for (const other of run!.ranges()) if (other.offset !== offset) this.#takes(other);
+    }
+    if (this.#takes(range)) this.#watcher?.added(range);
   }
 
   /** Tells `watcher` the places of all data blobs now, and afterwards each change. There can be only one watcher. */
@@ -234,13 +260,13 @@ export class BlobFiles {
   #reportPlaces(id: BlobId): void {
     if (typeof id !== 'number') return;
     const copy = this.#copies.get(id);
-    this.#watcher?.reset(id, copy?.ownBlocks ?? 0);
-    for (const run of copy?.runs ?? []) this.#watcher?.added(run);
+    this.#watcher?.reset(id, copy?.ownBytes ?? 0);
+    for (const run of copy?.runs ?? []) for (const range of run.ranges()) this.#watcher?.added(range);
   }
 
-  /** Stores the blob `id` durably in its own file. The checksums of `pieces` must have been checked. */
-  store(id: BlobId, pieces: Pieces): Promise<void> {
-    return this.write(pieces, false, (finish) => finish(id));
+  /** Stores the blob `id` durably in its own file. The checksums of `pieces` must have been checked. See `Finish`. */
+  store(id: BlobId, pieces: Pieces, bytes?: number): Promise<void> {
+    return this.write(pieces, false, (finish) => finish(id, bytes));
   }
 
   /**
@@ -263,27 +289,28 @@ export class BlobFiles {
     }
     const sums = Buffer.concat(table.splice(0));
     const blocks = sums.length / SUM_BYTES;
-    const replace: Finish = async (id) => {
+    const replace = async (id: BlobId, bytes: number): Promise<void> => {
       // If a longer, undamaged file of this blob was stored while this one was being written, keep the longer file.
-      if (blocks < (this.#copies.get(id)?.isDamaged === false ? this.#copies.get(id)!.ownBlocks : 0)) return;
+      if (bytes < (this.#copies.get(id)?.isDamaged === false ? this.#copies.get(id)!.ownBytes : 0)) return;
       await file.finish(this.#pathOf(id));
       const runs = this.#copies.get(id)?.runs ?? [];
       this.#copies.set(
         id,
         new Copy(
-          blocks,
-          runs.filter((run) => run.block + run.blocks > blocks),
+          bytes,
+          runs.filter((run) => run.end > bytes),
         ),
       );
       this.#reportPlaces(id);
-      this.kept.drop(runs.filter((run) => run.block + run.blocks <= blocks));
+      this.kept.drop(runs.filter((run) => run.end <= bytes));
       await this.#open.close(this.#pathOf(id));
     };
-    await written(async (id) => {
+    await written(async (id, bytes = blocks * BLOB_BLOCK_BYTES) => {
+      assert(blocksIn(bytes) === blocks, 'a blob ends in its last block');
       toggleSalt(sums, id, 0, this.folder.clusterId);
       await file.write(sums);
-      await file.write(this.folder.framed());
-      await this.#inTurn(id, () => replace(id));
+      await file.write(this.#trailerOf(bytes));
+      await this.#inTurn(id, () => replace(id, bytes));
     }, blocks);
   }
 
@@ -319,17 +346,16 @@ export class BlobFiles {
     return memory;
   }
 
-  /** Yields all blocks of a blob in order. Each piece overwrites the memory of the previous one. Throws like `read`. */
-  async *pieces(id: BlobId): AsyncGenerator<Piece, void> {
-    yield* this.#piecesBetween(id, 0, this.#copyOf(id).blocks);
-  }
-
-  async *#piecesBetween(id: BlobId, first: number, end: number): AsyncGenerator<Piece, void> {
-    const step = blocksIn(STEP_BYTES);
-    const memory = Buffer.allocUnsafeSlow(pieceBytesOf(Math.min(end - first, step)));
-    for (let block = first; block < end; block += step) {
-      const blocks = Math.min(step, end - block);
-      yield pieceIn(await this.read([{ id, block, blocks }], memory.subarray(0, pieceBytesOf(blocks))));
+  /**
+   * Yields the blocks with the first `bytes` of a blob in order, by default all. Each piece overwrites the memory of the
+   * previous one. Throws like `read`.
+   */
+  async *pieces(id: BlobId, bytes?: number): AsyncGenerator<Piece, void> {
+    const end = bytes ?? this.#copyOf(id).bytes;
+    const memory = Buffer.allocUnsafeSlow(pieceBytesOf(blocksIn(Math.min(end, STEP_BYTES))));
+    for (let start = 0; start < end; start += STEP_BYTES) {
+      const range = blocksBetween(id, start, Math.min(end, start + STEP_BYTES));
+      yield pieceIn(await this.read([range], memory.subarray(0, pieceBytesOf(range.blocks))));
     }
   }
 
@@ -350,20 +376,29 @@ export class BlobFiles {
   /** Checks the blocks that a copy has. Unlike `verify`, it goes on past a gap. Rejects like `BlobFiles.read`. */
   async verifyHeldBlocks(id: BlobId): Promise<void> {
     await this.probe(id);
-    const { ownBlocks, runs } = this.#copyOf(id);
-    for (const { block, blocks } of [{ block: 0, blocks: ownBlocks }, ...runs])
-      for await (const _ of this.#piecesBetween(id, block, block + blocks));
+    const { ownBytes, runs } = this.#copyOf(id);
+    for await (const _ of this.pieces(id, ownBytes));
+    for (const run of runs)
+      for (let start = run.offset; start < run.end; start += STEP_BYTES) {
+        const into = Buffer.allocUnsafe(Math.min(STEP_BYTES, run.end - start));
+        await this.#notingDamage(id, () => this.#readRun(run, start, into));
+      }
   }
 
   /** Checks that the file of a copy still exists and has its full length. Rejects like `BlobFiles.read`. */
   async probe(id: BlobId): Promise<void> {
     const path = this.#pathOf(id);
     await this.#open.close(path);
-    await this.#notingDamage(id, async ({ ownBlocks }) => {
-      const trailer = (file: OpenFile) => file.remembered(pieceBytesOf(ownBlocks), FRAMING_BYTES);
-      if (ownBlocks > 0 && Buffer.compare(await this.#useFile([path], trailer), this.folder.framed()) !== 0)
+    await this.#notingDamage(id, async ({ ownBlocks, ownBytes }) => {
+      const expected = this.#trailerOf(ownBytes);
+      const trailer = (file: OpenFile) => file.remembered(pieceBytesOf(ownBlocks), expected.length);
+      if (ownBlocks > 0 && Buffer.compare(await this.#useFile([path], trailer), expected) !== 0)
         throw new ScriptoriumError('CORRUPT', "the file's trailer is wrong");
     });
+  }
+
+  #trailerOf(blobBytes: number): Uint8Array {
+    return blobBytes % BLOB_BLOCK_BYTES === 0 ? this.folder.framed() : this.folder.framed(u32.encode(blobBytes));
   }
 
   /**
@@ -408,60 +443,93 @@ export class BlobFiles {
     for (const id of names.flatMap((name) => idOfFile(name) ?? [])) {
       const bytes = await this.folder.sizeOf(blobFileName(id));
       if (bytes === null) continue;
-      const blocks = (bytes - FRAMING_BYTES) / pieceBytesOf(1);
-      const isSound =
-        Number.isInteger(blocks) && (typeof id === 'string' || (blocks > 0 && blocks <= blocksIn(MAX_DATA_BLOB_BYTES)));
-      this.#copies.set(id, Object.assign(new Copy(isSound ? blocks : 0), { isDamaged: !isSound }));
+      const ownBytes = await this.#lengthIn(id, bytes);
+      this.#copies.set(id, Object.assign(new Copy(ownBytes ?? 0), { isDamaged: ownBytes === null }));
     }
     const beside = (await unlessAbsent(readdir(this.folder.directory))) ?? [];
     const isDead = deadBy(this.catalog);
-    await this.kept.load(names, beside, (run) => !isDead(run.dataBlob) && this.#takes(run));
+    await this.kept.load(names, beside, (range) => !isDead(range.dataBlob) && this.#takes(range));
   }
 
-  /** Adds `run` to the copy of its data blob. Returns false, and adds nothing, if the copy has those blocks already. */
-  #takes(run: Run): boolean {
-    const copy = this.#copies.get(run.dataBlob) ?? new Copy(0);
-    if (run.block + run.blocks <= copy.ownBlocks || copy.runAt(run.block) !== undefined) return false;
-    copy.runs.splice(copy.runs.findLastIndex(({ block }) => block < run.block) + 1, 0, run);
-    this.#copies.set(run.dataBlob, copy);
+  /** Resolves with the length of the blob whose own file has `fileBytes`, or with null if that file is damaged. */
+  async #lengthIn(id: BlobId, fileBytes: number): Promise<number | null> {
+    const blocks = Math.floor((fileBytes - FRAMING_BYTES) / pieceBytesOf(1));
+    const trailerBytes = fileBytes - pieceBytesOf(blocks);
+    if (typeof id === 'number' && (blocks <= 0 || blocks > blocksIn(MAX_DATA_BLOB_BYTES))) return null;
+    if (trailerBytes === FRAMING_BYTES) return blocks * BLOB_BLOCK_BYTES;
+    if (typeof id !== 'number' || trailerBytes !== FRAMING_BYTES + LENGTH_BYTES) return null;
+    const path = this.#pathOf(id);
+    const trailer = Buffer.alloc(trailerBytes);
+    try {
+      await this.#useFile([path], (file) => file.read(pieceBytesOf(blocks), trailer));
+    } catch (error) {
+      if (!DAMAGE.includes(codeOf(error))) throw error;
+    } finally {
+      await this.#open.close(path);
+    }
+    const bytes = u32At(trailer, trailerBytes - SUM_BYTES - LENGTH_BYTES);
+    return blocksIn(bytes) === blocks && trailer.equals(this.#trailerOf(bytes)) ? bytes : null;
+  }
+
+  /** Adds `range` to the copy of its data blob. Returns false, and adds nothing, if the copy has those bytes already. */
+  #takes(range: LoggedRange): boolean {
+    const copy = this.#copies.get(range.dataBlob) ?? new Copy(0);
+    const before = copy.lastRunFrom(range.offset);
+    if (range.offset + range.length <= copy.ownBytes || range.offset < (copy.runs[before]?.end ?? 0)) return false;
+    if (copy.runs[before]?.grow(range) === true) return true;
+    const run = new Run(range);
+    copy.runs.splice(before + 1, 0, run);
+    this.kept.add(run);
+    this.#copies.set(range.dataBlob, copy);
     return true;
   }
 
-  async #readRange({ id, block, blocks }: BlockRange, piece: Piece): Promise<void> {
-    for (let done = 0; done < blocks; ) {
-      const count = await this.#notingDamage(id, (copy) =>
-        this.#readSome(id, copy, block + done, partOf(piece, done, blocks)),
-      );
-      if (count === 0)
-        throw new ScriptoriumError('CORRUPT', `this copy of ${describeBlob(id)} has no block ${block + done}`);
-      done += count;
-      assert(done <= blocks, 'a read fills no more blocks than were requested');
+  async #readRange(range: BlockRange, piece: Piece): Promise<void> {
+    const end = await this.#notingDamage(range.id, (copy) => this.#readFrom(copy, range, piece));
+    if (end >= neededEndOf(range)) return;
+    const block = Math.floor(end / BLOB_BLOCK_BYTES);
+    throw new ScriptoriumError('CORRUPT', `this copy of ${describeBlob(range.id)} has no block ${block}`);
+  }
+
+  /** Reads as much of `range` as the copy has before its first gap. Resolves with the offset at which that ends. */
+  async #readFrom(copy: Copy, { id, block, blocks }: BlockRange, piece: Piece): Promise<number> {
+    const start = block * BLOB_BLOCK_BYTES;
+    const end = start + piece.data.length;
+    const ownBlocks = Math.min(blocks, copy.ownBlocks - block);
+    for (let done = 0; done < ownBlocks; )
+      done += await this.#readOwn(id, copy, block + done, partOf(piece, done, ownBlocks - done));
+    let at = Math.max(start, copy.ownBytes);
+    if (at >= end) return end;
+    const joined = partOf(piece, Math.floor((at - start) / BLOB_BLOCK_BYTES), blocks);
+    for (let run = copy.runAt(at); run !== undefined && at < end; run = copy.runAt(at)) {
+      const into = piece.data.subarray(at - start, run.end - start);
+      await this.#readRun(run, at, into);
+      at += into.length;
     }
+    piece.data.fill(0, at - start);
+    sumBlocks(joined.data, joined.sums);
+    return at;
+  }
+
+  #readRun(run: Run, start: number, into: Uint8Array): Promise<void> {
+    return this.#useFile(this.kept.pathsOf(run.segment), (file) => readRun(run, file, start, into));
   }
 
   /**
-   * Reads blocks of the blob into the start of `rest`, beginning with block number `block`. Resolves with the number of
-   * blocks read, which is 0 if the copy does not have `block`. The read may stop before `rest` is full:
-   * - at the end of the blob's own file, or of a run;
-   * - at the end of a group of TABLE_BLOCKS blocks, because only one group's checksums are read.
+   * Reads blocks of the blob's own file into the start of `rest`, beginning with block number `block`. Resolves with the
+   * number of blocks read. It stops at the end of a group of TABLE_BLOCKS blocks, because it reads one group's checksums.
    */
-  async #readSome(id: BlobId, copy: Copy, block: number, rest: Piece): Promise<number> {
-    const run =
-      block < copy.ownBlocks ? { block: 0, blocks: copy.ownBlocks, position: 0, segment: null } : copy.runAt(block);
-    if (run === undefined) return 0;
-    const start = block - run.block;
-    assert(start >= 0 && start < run.blocks, 'a block is read from the file or the run that contains it');
-    const tableStart = start - (start % TABLE_BLOCKS);
-    const tableEnd = Math.min(tableStart + TABLE_BLOCKS, run.blocks);
-    const piece = partOf(rest, 0, tableEnd - start);
-    await this.#useFile(run.segment === null ? [this.#pathOf(id)] : this.kept.pathsOf(run.segment), async (file) => {
-      const tableAt = run.position + run.blocks * BLOB_BLOCK_BYTES + tableStart * SUM_BYTES;
+  async #readOwn(id: BlobId, { ownBlocks }: Copy, block: number, rest: Piece): Promise<number> {
+    const tableStart = block - (block % TABLE_BLOCKS);
+    const tableEnd = Math.min(tableStart + TABLE_BLOCKS, ownBlocks);
+    const piece = partOf(rest, 0, tableEnd - block);
+    await this.#useFile([this.#pathOf(id)], async (file) => {
       const [table] = await allEnded([
-        file.remembered(tableAt, (tableEnd - tableStart) * SUM_BYTES),
-        file.read(run.position + start * BLOB_BLOCK_BYTES, piece.data),
+        file.remembered(ownBlocks * BLOB_BLOCK_BYTES + tableStart * SUM_BYTES, (tableEnd - tableStart) * SUM_BYTES),
+        file.read(block * BLOB_BLOCK_BYTES, piece.data),
       ]);
-      piece.sums.set(table!.subarray((start - tableStart) * SUM_BYTES).subarray(0, piece.sums.length));
-      toggleSalt(piece.sums, id, block, run.segment === null ? this.folder.clusterId : undefined);
+      piece.sums.set(table!.subarray((block - tableStart) * SUM_BYTES).subarray(0, piece.sums.length));
+      toggleSalt(piece.sums, id, block, this.folder.clusterId);
       checked(piece, 'it');
     });
     return blocksIn(piece.data.length);

@@ -21,23 +21,12 @@ import { open, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Semaphore } from '../../base/concurrency.ts';
 import { assert } from '../../core/assert.ts';
-import { BLOB_BLOCK_BYTES } from '../../wire/blob.ts';
-import { list, struct, u32, u64, type ValueOf } from '../../wire/codec.ts';
 import { making, unlessAbsent } from '../file-errors.ts';
 import { syncFolder } from '../sync-file.ts';
 import { BlobFolder, shardsAmong } from './folder.ts';
 import type { OpenFiles } from './open-files.ts';
+import { type LoggedRange, type Run, SEGMENT_INDEX } from './runs.ts';
 import { type SegmentUse, victimsOfOneShard, victimsOfShards } from './segment-victims.ts';
-
-/**
- * A run is the part of a data blob that arrived in one log entry.
- * - `index`: the index of that entry.
- * - `block`, `blocks`: the number of the run's first block in the data blob, and how many blocks the run has.
- * - `segment`, `position`: the journal segment and the byte offset of the blocks. Checksums lie right after the blocks.
- */
-const RUN = struct({ dataBlob: u64, block: u32, blocks: u32, index: u64, segment: u32, position: u32 });
-export type Run = ValueOf<typeof RUN>;
-const INDEX = list(u32, RUN);
 
 /** What one shard has in a segment. */
 interface Segment {
@@ -45,8 +34,6 @@ interface Segment {
   runs: Run[];
   /** False if the segment's index file must be written, because some of the runs may be missing from it. */
   isSaved: boolean;
-  /** The cached total of blocks in `runs`; undefined if it must be counted again. */
-  liveBlocks?: number | undefined;
 }
 
 const KEPT = /^kept-([\da-f]{16})\.log$/;
@@ -55,12 +42,9 @@ const digitsOf = (segment: number): string => segment.toString(16).padStart(16, 
 const indexFileOf = (segment: number): string => `${digitsOf(segment)}.index`;
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
-const blocksOf = (runs: readonly Run[]): number => runs.reduce((sum, { blocks }) => sum + blocks, 0);
-
-function liveBytesOf(segment: Segment): number {
-  segment.liveBlocks ??= blocksOf(segment.runs);
-  return segment.liveBlocks * BLOB_BLOCK_BYTES;
-}
+const sumOf = (runs: readonly Run[], amountOf: (run: Run) => number): number =>
+  runs.reduce((sum, run) => sum + amountOf(run), 0);
+const lengthOf = ({ offset, end }: Run): number => end - offset;
 
 /** The kept segments of a disk. Different shards may call it at the same time. The constructor does no I/O. */
 export class KeptSegments {
@@ -208,8 +192,8 @@ export class KeptSegments {
         uses.set(segment, {
           segment,
           keptBytes,
-          liveBytes: liveBytes + liveBytesOf(held),
-          runs: runs + held.runs.length,
+          liveBytes: liveBytes + sumOf(held.runs, lengthOf),
+          runs: runs + sumOf(held.runs, ({ count }) => count),
         });
       }
     // Compaction cannot free a segment while a shard's values in that segment are unknown.
@@ -252,19 +236,18 @@ export class ShardSegments {
     return [...this.#segments.values()].every(({ isSaved }) => isSaved);
   }
 
-  /** Returns the live runs that came from log entries after `index`. */
-  runsAfter(index: number): Run[] {
-    return [...this.#segments.values()].flatMap(({ runs }) => runs.filter((run) => run.index > index));
+  /** Returns the size of the live ranges that came from log entries after `index`, less `exceptBytes` of each. */
+  bytesAfter(index: number, exceptBytes = 0): number {
+    let bytes = 0;
+    for (const { runs } of this.#segments.values()) bytes += sumOf(runs, (run) => run.bytesAfter(index, exceptBytes));
+    return bytes;
   }
 
-  /** Estimates the size of the live runs that came from the log entries up to `index`. */
+  /** Returns the size of the live ranges that came from the log entries up to `index`. */
   bytesThrough(index: number): number {
     let bytes = 0;
-    // A segment's runs are in the order of the log, except for the few that repair has moved.
-    for (const segment of this.#segments.values())
-      if ((segment.runs.at(-1)?.index ?? 0) <= index) bytes += liveBytesOf(segment);
-      else bytes += BLOB_BLOCK_BYTES * blocksOf(segment.runs.filter((run) => run.index <= index));
-    return bytes;
+    for (const { runs } of this.#segments.values()) bytes += sumOf(runs, lengthOf);
+    return bytes - this.bytesAfter(index);
   }
 
   /** See `KeptSegments.pathsOf`. */
@@ -276,19 +259,20 @@ export class ShardSegments {
    * Reads this shard's index files, without changing anything on the disk. If it rejects, the claims stay as they were.
    * @param names The names of the files in this shard's folder.
    * @param beside The names of the files in the journal's directory.
-   * @param takes Is called for each saved run, and returns whether the run is still needed.
+   * @param found Is called for each saved range. It must call `add` if the range is still needed.
    */
-  async load(names: readonly string[], beside: readonly string[], takes: (run: Run) => boolean): Promise<void> {
+  async load(names: readonly string[], beside: readonly string[], found: (range: LoggedRange) => void): Promise<void> {
     await this.#disk.survey(this.folder.shard === 0 ? names : undefined, beside);
-    const loaded = new Map<number, Segment>();
-    const indexed = numbersIn(names, INDEX_FILE);
+    const loaded = new Map<number, readonly LoggedRange[]>();
+    const indexed = numbersIn(names, INDEX_FILE).sort((one, other) => one - other);
     for (const segment of indexed) {
-      const runs = await this.folder.readMetadata(indexFileOf(segment), INDEX);
+      const ranges = (await this.folder.readMetadata(indexFileOf(segment), SEGMENT_INDEX))?.flat();
       // If the runs lie in another segment, the index file has the wrong name, so treat it like a damaged file.
-      if (runs === null || runs.some((run) => run.segment !== segment)) this.#unknown.add(segment);
-      else loaded.set(segment, { runs: runs.filter(takes), isSaved: true });
+      if (ranges === undefined || ranges.some((range) => range.segment !== segment)) this.#unknown.add(segment);
+      else loaded.set(segment, ranges);
     }
-    this.#segments = loaded;
+    this.#segments = new Map([...loaded.keys()].map((segment) => [segment, { runs: [], isSaved: true }]));
+    for (const ranges of loaded.values()) ranges.forEach(found);
     this.unreadableIndexFiles = indexed.filter((segment) => !loaded.has(segment)).map(indexFileOf);
     for (const segment of loaded.keys()) this.#unknown.delete(segment);
   }
@@ -298,35 +282,37 @@ export class ShardSegments {
     for (const segment of segments) this.#unknown.add(segment);
   }
 
+  /** True if runs in this segment may be added or lengthened without another call of `hold`. */
+  isHeld(segment: number): boolean {
+    return this.#segments.get(segment)?.isSaved === false;
+  }
+
   /**
    * Keeps the journal from reusing a segment. This works only while the journal still uses the segment. Call `add`
    * before this shard's next `sweep`, because `sweep` ends the hold on any segment that has no runs.
    */
   async hold(segment: number): Promise<void> {
-    if (this.#segments.get(segment)?.isSaved === false) return;
+    if (this.isHeld(segment)) return;
     await this.#disk.mark(segment, () => {
       this.#segments.set(segment, { runs: [], ...this.#segments.get(segment), isSaved: false });
     });
   }
 
-  /** Records a run. If its blocks were stored elsewhere before, `stale` is the run at that old place. */
-  add(run: Run, stale?: Run): void {
-    if (stale !== undefined) {
-      this.drop([stale]);
-      this.#segments.get(stale.segment)!.isSaved = false;
-    }
+  add(run: Run): void {
     if (!this.#segments.has(run.segment)) this.#segments.set(run.segment, { runs: [], isSaved: false });
-    const segment = this.#segments.get(run.segment)!;
-    segment.runs.push(run);
-    segment.liveBlocks = undefined;
+    this.#segments.get(run.segment)!.runs.push(run);
+  }
+
+  /** Drops a run that has a range which has moved. Its index file must be written again, lest the old place be used. */
+  dropStale(run: Run): void {
+    this.drop([run]);
+    this.#segments.get(run.segment)!.isSaved = false;
   }
 
   drop(runs: readonly Run[]): void {
     const dropped = new Set(runs);
-    for (const segment of new Set(runs.map((run) => this.#segments.get(run.segment)!))) {
+    for (const segment of new Set(runs.map((run) => this.#segments.get(run.segment)!)))
       segment.runs = segment.runs.filter((run) => !dropped.has(run));
-      segment.liveBlocks = undefined;
-    }
   }
 
   /** Writes the index files, so that all runs added so far can be found after a crash without the log. */
@@ -334,7 +320,12 @@ export class ShardSegments {
     if (this.isSaved) return;
     await making(this.folder.directory, syncFolder(this.folder.directory));
     for (const [number, segment] of this.#segments) {
-      if (!segment.isSaved) await this.folder.writeMetadata(indexFileOf(number), INDEX, segment.runs);
+      if (!segment.isSaved)
+        await this.folder.writeMetadata(
+          indexFileOf(number),
+          SEGMENT_INDEX,
+          segment.runs.map((run) => run.ranges()),
+        );
       segment.isSaved = true;
     }
     assert(this.isSaved, 'no segment is held or added while the indexes are being saved');
@@ -390,7 +381,7 @@ export class ShardSegments {
    * If the write fails, the segment is deleted all the same, because that may be what frees a full disk.
    */
   #emptyIndex(segment: number): Promise<void> {
-    return this.folder.tryToReplaceMetadata(indexFileOf(segment), INDEX, []);
+    return this.folder.tryToReplaceMetadata(indexFileOf(segment), SEGMENT_INDEX, []);
   }
 
   /**

@@ -14,7 +14,7 @@ export interface SegmentUse {
   /** The size of the segment's file. */
   readonly keptBytes: number;
   readonly liveBytes: number;
-  /** The number of live runs. */
+  /** The number of live ranges, each of which has arrived in one batch (runs.ts). */
   readonly runs: number;
 }
 
@@ -22,7 +22,7 @@ export interface SegmentUse {
 const MAX_SPACE_FACTOR = 1.2;
 /** On a nearly full disk, every kept segment is compacted that takes more than this many times its live blocks. */
 const TIGHT_SPACE_FACTOR = 1.1;
-/** Compaction also begins above this number of runs, because each run takes about 100 bytes of memory. */
+/** Compaction also begins above this number of ranges, because each takes up to 100 bytes of memory. */
 const MAX_RUNS = 2 ** 20;
 /** While the disk has room, a shared segment is compacted only if at most this share of it is live. */
 const CHEAP_LIVE_SHARE = 1 / 5;

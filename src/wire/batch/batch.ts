@@ -2,8 +2,9 @@
  * Encodes and decodes the kinds of batch that a cluster logs. A batch is encoded once, and all links and disks carry the
  * same bytes. envelope.ts has the layout. Readers reject a batch with a wrong checksum or structure (BAD_BATCH, R29).
  *
- * Two kinds of batches have a special section. A no-op batch stores a single entry, but occupies `count` indexes of the
- * log. A bulk batch holds part of an out-of-line value, in the format of bulk.ts.
+ * Three kinds of batches have a special section. A no-op batch stores a single entry, but occupies `count` indexes of the
+ * log. A batch of commands may have a body, in the format of body.ts. A bulk batch holds a piece of an out-of-line
+ * value, in the format of bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
@@ -30,6 +31,7 @@ import { type Codec, flag, struct, u64 } from '../codec.ts';
 import { CONFIGURATION } from '../configuration.ts';
 import { MACHINE_CODE, SET } from '../fields.ts';
 import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame.ts';
+import { HEAD_ENTRIES_OFFSET, hasBody, headBytesOf, putHead, readHead } from './body.ts';
 import { BULK_HEAD_BYTES, putBulkHead, readBulkHead } from './bulk.ts';
 import {
   countEntries,
@@ -44,6 +46,8 @@ import {
   type BatchHeader,
   badBatch,
   HEADER_CRC_OFFSET,
+  KIND_OFFSET,
+  KIND_WITH_BODY,
   KINDS,
   MAGIC,
   SECTION_CRC_OFFSET,
@@ -57,7 +61,7 @@ import { writeSessionHeader } from './session-header.ts';
 export const BATCH_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + BATCH_HEADER_BYTES;
 export const MAX_SECTION_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
 /** The size of a stub, which is a bulk batch without its content (bulk.ts). Any content begins at this offset. */
-export const STUB_BYTES = BATCH_HEADER_BYTES + BULK_HEAD_BYTES;
+const STUB_BYTES = BATCH_HEADER_BYTES + BULK_HEAD_BYTES;
 /** Bytes that must be free in front of the content for `encodeBulkInPlace`. */
 export const BULK_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + STUB_BYTES;
 
@@ -133,6 +137,41 @@ function finishBulk(batch: Batch, place: DataBlobRange): Batch {
   return Object.assign(batch, { place });
 }
 
+/**
+ * Turns `bytes` into a batch of commands with a body, without copying it. `bytes` already holds the entries at the
+ * offset HEAD_ENTRIES_OFFSET, and behind them the body with its checksums. For a stub, it ends after the entries.
+ */
+export function finishWithBody(
+  bytes: Uint8Array,
+  { term, firstIndex, timestampMillis, count }: Omit<BatchHeader, 'kind'>,
+  place: DataBlobRange,
+  entriesBytes: number,
+): Batch {
+  checkSectionBytes(bytes.length - BATCH_HEADER_BYTES);
+  putHead(bytes, place, entriesBytes);
+  const batch = withBody({ kind: 'command', term, firstIndex, count, timestampMillis, bytes }, place);
+  finishBatch(bytes, batch, KIND_WITH_BODY);
+  return batch;
+}
+
+/** Attaches the place of its body to a batch of commands, and also its stub unless the batch is a stub itself. */
+function withBody(batch: Batch, place: DataBlobRange): Batch {
+  const { kind, term, firstIndex, count, timestampMillis } = batch;
+  const headBytes = headBytesOf(batch.bytes);
+  if (batch.bytes.length === headBytes) return Object.assign(batch, { place });
+  const bytes = Buffer.allocUnsafe(headBytes);
+  bytes.set(batch.bytes.subarray(0, headBytes));
+  const stub: Batch = { kind, term, firstIndex, count, timestampMillis, bytes, place };
+  finishBatch(bytes, stub, KIND_WITH_BODY);
+  return { kind, term, firstIndex, count, timestampMillis, bytes: batch.bytes, place, stub };
+}
+
+/** Returns the bytes that a whole batch adds to a data blob, as a view. The batch must have a `place`. */
+export function contentOf({ bytes, place, stub }: Batch): Uint8Array {
+  const start = stub?.bytes.length ?? bytes.length;
+  return bytes.subarray(start, start + place!.length);
+}
+
 /** Attaches the stub to a bulk batch, unless the batch is a stub itself. */
 const withStub = (batch: Batch): Batch =>
   batch.bytes.length === STUB_BYTES
@@ -145,8 +184,9 @@ function checkSectionBytes(bytes: number): void {
 }
 
 /** Writes the header and both checksums of a batch. `bytes` already holds the section. */
-function finishBatch(bytes: Uint8Array, header: BatchHeader): void {
+function finishBatch(bytes: Uint8Array, header: BatchHeader, storedKind?: typeof KIND_WITH_BODY): void {
   writeBatchHeader(bytes, 0, bytes.length, header);
+  if (storedKind !== undefined) bytes[KIND_OFFSET] = storedKind;
   putU32(bytes, SECTION_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length));
   putU32(bytes, HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET));
 }
@@ -200,7 +240,11 @@ export function encodeNoteBatch(place: BatchPlace, note: ReplayNote): Batch {
   return Object.assign(encodeBatch({ ...place, kind: 'synthetic', count: 1, section }), { note });
 }
 
-export const batchSection = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
+/** Returns the encoded entries of an encoded batch, as a view. */
+export const batchSection = (batchBytes: Uint8Array): Uint8Array =>
+  hasBody(batchBytes)
+    ? batchBytes.subarray(HEAD_ENTRIES_OFFSET, headBytesOf(batchBytes))
+    : batchBytes.subarray(BATCH_HEADER_BYTES);
 
 /** Decodes the batch at `offset`. The result contains views of `bytes`. Throws BAD_BATCH if the batch is invalid. */
 export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
@@ -208,7 +252,8 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   const reader = new ByteReader(bytes, offset, offset + BATCH_HEADER_BYTES);
   if (reader.u32() !== MAGIC) throw badBatch('its magic number is wrong');
   if (reader.u8() !== VERSION) throw badBatch('it is of another version');
-  const kind = KINDS[reader.u8()];
+  const storedKind = reader.u8();
+  const kind = storedKind === KIND_WITH_BODY ? 'command' : KINDS[storedKind];
   if (kind === undefined || reader.u16() !== 0) throw badBatch('its kind or flags are unknown');
   if (integer(reader) !== 0) throw badBatch('its sublog must be 0');
   const term = integer(reader);
@@ -224,7 +269,9 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   if (end > bytes.length) throw badBatch('its section is truncated');
   if (crc32c(bytes, sectionStart, end) !== sectionCrc) throw badBatch('its section is damaged');
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes: bytes.subarray(offset, end) };
+  const bodyPlace = storedKind === KIND_WITH_BODY ? readHead(batch.bytes) : undefined;
   checkSense(batch);
+  if (bodyPlace !== undefined) return withBody(batch, bodyPlace);
   if (isBulk(kind))
     return withStub(Object.assign(batch, { place: asBadBatch(() => readBulkHead(batchSection(batch.bytes))) }));
   if (kind === 'noop' && sectionBytes > ENTRY_HEADER_BYTES)
@@ -313,7 +360,7 @@ export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): 
  * A client's call may span several entries, and then has a session header that counts them. If `index` falls inside a
  * call, the call is shortened too, and the count in its header is lowered. Dropping the whole call would lose commands
  * at or before `index`. Shortening it is allowed, because a call is not a transaction: the client may have combined
- * commands from unrelated callers in it.
+ * commands from unrelated callers in it. A body stays whole, with the values of the dropped commands.
  */
 export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;
@@ -327,5 +374,9 @@ export function cutBatch(batch: Batch, index: Index): Batch {
       writeSessionHeader(section, end + ENTRY_HEADER_BYTES, { ...call, count: left });
     end += ENTRY_HEADER_BYTES + entryLength(section, end);
   }
-  return encodeBatch({ ...batch, count, section: section.subarray(0, end) });
+  const entries = section.subarray(0, end);
+  if (batch.place === undefined) return encodeBatch({ ...batch, count, section: entries });
+  const { bytes } = batch;
+  const parts = [bytes.subarray(0, HEAD_ENTRIES_OFFSET), entries, bytes.subarray(headBytesOf(bytes))];
+  return finishWithBody(Buffer.concat(parts), { ...batch, count }, batch.place, end);
 }

@@ -1,6 +1,6 @@
 /**
- * The format of bulk batches. A bulk batch carries large content that only scribes need: a part of a command's
- * out-of-line value. Other readers of the log get a *stub*, which is the same batch without the content.
+ * The format of bulk batches. A bulk batch carries large content that only scribes need: a piece of an out-of-line value
+ * that does not travel in the body of its command's batch (body.ts). Other readers of the log get a *stub*, which is the same batch without the content.
  *
  * The batch has one entry with three parts:
  * - a *place*: u64 data blob id, u32 offset, u32 length;
@@ -9,7 +9,7 @@
  *
  * The batch has the kind `outOfLineValue`. Its content is a piece, which is a run of 4 KiB blocks and their checksums.
  * The place says where the blocks belong, and in which data blob. Each block's checksum is XORed with a salt that
- * depends on the block's position (`toggleSalt` in blob.ts).
+ * depends on the block's position (`toggleSaltOfParts` in blob.ts).
  *
  * An `outOfLineValue` batch with the data blob id 0 and no content is special. It closes the data blob that currently
  * receives out-of-line values.
@@ -27,16 +27,10 @@ const CHECKSUM_OFFSET = ENTRY_HEADER_BYTES + PLACE_BYTES;
 /** Bytes in the section of a bulk batch before the content: the entry's length, the place and its checksum. */
 export const BULK_HEAD_BYTES = CHECKSUM_OFFSET + 4;
 /**
- * An out-of-line value is sent and logged in pieces of this size. With its checksums and headers, a piece stays below
- * 1 MiB.
+ * An out-of-line value above this size is sent and logged in pieces of this size. With its checksums and headers, a
+ * piece stays below 1 MiB.
  */
 export const OUT_OF_LINE_PIECE_BYTES = 255 * BLOB_BLOCK_BYTES;
-
-/** The out-of-line value of a command. Each encoded piece but the last holds OUT_OF_LINE_PIECE_BYTES of the value. */
-export interface OutOfLineValue {
-  readonly length: number;
-  readonly pieces: readonly Uint8Array[];
-}
 
 /** Writes the entry's length, the place and its checksum at the start of `section`, which already holds the content. */
 export function putBulkHead(section: Uint8Array, place: DataBlobRange): void {
@@ -55,7 +49,7 @@ export function readBulkHead(section: Uint8Array): DataBlobRange {
     reader.u32() === crc32c(section, ENTRY_HEADER_BYTES, CHECKSUM_OFFSET) &&
     u32At(section, 0) === section.length - ENTRY_HEADER_BYTES &&
     offset + length <= MAX_DATA_BLOB_BYTES &&
-    (offset | length) % BLOB_BLOCK_BYTES === 0 &&
+    length % BLOB_BLOCK_BYTES === 0 &&
     [0, pieceBytesOf(length / BLOB_BLOCK_BYTES)].includes(section.length - BULK_HEAD_BYTES);
   if (!isSound) throw badFrame('the place in a bulk batch does not match its content');
   return place;

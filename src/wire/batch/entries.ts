@@ -4,7 +4,7 @@
  * optional fields before the command, in this order:
  * - Bit 31: a session header (session-header.ts). The first entry of a client's call has it.
  * - Bit 30: the *place* of the command's out-of-line value: u64 data blob id, u32 offset, u32 length. Only a leader
- *   adds a place.
+ *   adds a place. The highest bit of that length says that the leader has written the batch's time into the value.
  */
 
 import { copyInto } from '../../base/bytes.ts';
@@ -26,8 +26,15 @@ export const ENTRY_HEADER_BYTES = 4;
 const HAS_SESSION = 0x8000_0000;
 const HAS_OUT_OF_LINE_VALUE = 0x4000_0000;
 export const PLACE_BYTES = 16;
+const IS_TIMED = 0x8000_0000;
 const MAX_UNUSED_BYTES = 4096;
 const NO_BYTES: Buffer = Buffer.alloc(0);
+
+/** Where the out-of-line value of a command lies. */
+export interface ValuePlace extends DataBlobRange {
+  /** True if the leader has written the batch's time into the value. See `OutOfLinePolicy.timeOffset`. */
+  readonly isTimed?: boolean;
+}
 
 /** Builds an entry section (an encoded list of entries) in a growing buffer. `take` returns it without copying. */
 export class EntryWriter {
@@ -103,7 +110,7 @@ export class EntryWriter {
    * there once it is known.
    * @param offset where the last entry begins in the section.
    */
-  addPlace(offset: number): (place: DataBlobRange) => void {
+  addPlace(offset: number): (place: ValuePlace) => void {
     assert(offset >= 0 && offset + ENTRY_HEADER_BYTES <= this.byteLength, 'a place is added to an existing entry');
     const end = this.#reserve(PLACE_BYTES);
     const entry = this.#headroomBytes + offset;
@@ -140,18 +147,23 @@ export class EntryWriter {
   }
 }
 
-export function putPlace(bytes: Uint8Array, at: number, { dataBlob, offset, length }: DataBlobRange): void {
+export function putPlace(bytes: Uint8Array, at: number, { dataBlob, offset, length, isTimed }: ValuePlace): void {
   putU64(bytes, at, dataBlob);
   putU32(bytes, at + 8, offset);
-  putU32(bytes, at + 12, length);
+  putU32(bytes, at + 12, isTimed === true ? IS_TIMED + length : length);
+}
+
+export function placeAt(bytes: Uint8Array, at: number): DataBlobRange {
+  const dataBlob = u32At(bytes, at) + u32At(bytes, at + 4) * 2 ** 32;
+  return { dataBlob, offset: u32At(bytes, at + 8), length: u32At(bytes, at + 12) };
 }
 
 /** Returns the place of the out-of-line value of the entry at `offset`, or undefined if the entry has none. */
-export function outOfLineValueAt(section: Uint8Array, offset: number): DataBlobRange | undefined {
+export function outOfLineValueAt(section: Uint8Array, offset: number): ValuePlace | undefined {
   if (!hasOutOfLineValue(section, offset)) return undefined;
-  const at = commandStart(section, offset) - PLACE_BYTES;
-  const dataBlob = u32At(section, at) + u32At(section, at + 4) * 2 ** 32;
-  return { dataBlob, offset: u32At(section, at + 8), length: u32At(section, at + 12) };
+  const place = placeAt(section, commandStart(section, offset) - PLACE_BYTES);
+  if (place.length < IS_TIMED) return place;
+  return { dataBlob: place.dataBlob, offset: place.offset, length: place.length - IS_TIMED, isTimed: true };
 }
 
 export function encodeEntry(entry: Uint8Array): Uint8Array {

@@ -20,7 +20,7 @@ export const SECTION_CRC_OFFSET = 48;
 export const HEADER_CRC_OFFSET = 52;
 /**
  * Kinds of batches. A batch header stores its kind as a position in this list, so add new kinds only at the end.
- * Position 7 was in use before release 0.3.0, so the next kind must have position 8.
+ * Position 7 was in use before release 0.3.0, and 8 is KIND_WITH_BODY, so the next kind must have position 9.
  */
 export const KINDS = [
   'noop',
@@ -31,6 +31,10 @@ export const KINDS = [
   'synthetic',
   'outOfLineValue',
 ] as const;
+
+/** The stored kind of a batch of commands that has a body (body.ts). */
+export const KIND_WITH_BODY = 8;
+export const KIND_OFFSET = 5;
 
 export interface BatchHeader {
   readonly kind: (typeof KINDS)[number];
@@ -71,7 +75,7 @@ const u64At = (bytes: Uint8Array, offset: number): number => u32At(bytes, offset
  */
 export function readBatchHeader(bytes: Uint8Array, offset: number): Required<BatchHeader> & { readonly end: number } {
   if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('its header is truncated');
-  const kind = KINDS[bytes[offset + 5]!];
+  const kind = KINDS[bytes[offset + KIND_OFFSET]!];
   if (u32At(bytes, offset) !== MAGIC || kind === undefined) throw badBatch('its magic number or its kind is wrong');
   const end = offset + BATCH_HEADER_BYTES + u32At(bytes, offset + 44);
   if (end > bytes.length) throw badBatch('its section is truncated');

@@ -82,9 +82,8 @@ export class LocalLogs {
   }
 
   apply(command: Uint8Array, outOfLineValue?: Uint8Array): Uint8Array {
-    if (outOfLineValue !== undefined)
-      this.server.outOfLineValues.check?.(command, [outOfLineValue.subarray(0, 5), outOfLineValue.subarray(5)]);
-    const place = outOfLineValue && this.dataBlobs.place(this.#machine, ++this.index, outOfLineValue);
+    if (outOfLineValue !== undefined) this.server.outOfLineValues.check?.(command, outOfLineValue);
+    const place = outOfLineValue && this.dataBlobs.place(this.#machine, this.index + 1, outOfLineValue, this.now);
     const context = new Entry(++this.index, 1, this.now, place);
     try {
       return this.#machine.apply(command, context) as Uint8Array;

@@ -3,11 +3,14 @@
  * that code which still needs the data blob fails.
  */
 import assert from 'node:assert/strict';
+import { TIME_OFFSET } from '../../../src/apps/logs/format/records.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
+import type { ValuePlace } from '../../../src/wire/batch/entries.ts';
+import { putU64 } from '../../../src/wire/byte-writer.ts';
 import { fitsReadToken, RANGES } from '../../../src/wire/read-token.ts';
 
 export class MemoryDataBlobs implements DataBlobStore {
@@ -28,12 +31,17 @@ export class MemoryDataBlobs implements DataBlobStore {
     return [...this.stored.values()].reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** Appends an out-of-line value to the open data blob, as a leader does at the entry `index`. */
-  place(machine: BuiltInStateMachine, index: number, value: Uint8Array): DataBlobRange {
+  /**
+   * Appends an out-of-line value to the open data blob, as a leader does at the entry `index`. With `millis`, it is in
+   * the body of a batch of that time.
+   */
+  place(machine: BuiltInStateMachine, index: number, value: Uint8Array, millis?: number): ValuePlace {
     if (this.#open === 0 || this.stored.get(this.#open)!.length > 100_000) this.open(machine, index, index);
     const before = this.stored.get(this.#open)!;
-    this.stored.set(this.#open, Buffer.concat([before, value]));
-    return { dataBlob: this.#open, offset: before.length, length: value.length };
+    const after = Buffer.concat([before, value]);
+    if (millis !== undefined) putU64(after, before.length + TIME_OFFSET, millis);
+    this.stored.set(this.#open, after);
+    return { dataBlob: this.#open, offset: before.length, length: value.length, isTimed: millis !== undefined };
   }
 
   open(machine: BuiltInStateMachine, index: number, dataBlob: number): void {

@@ -20,8 +20,8 @@ export const documentService: BuiltInServiceFactory = (worker) => {
     outOfLineValues: {
       dataBlobBytes: 2 ** 23,
       dataBlobMillis: 2000,
-      check(_command, parts) {
-        if (parts.reduce((sum, { length }) => sum + length, 0) > MAX_DOCUMENT_BYTES) throw new Error('it is too large');
+      check(_command, document) {
+        if (document.length > MAX_DOCUMENT_BYTES) throw new Error('it is too large');
       },
     },
     liveDataBlobs,

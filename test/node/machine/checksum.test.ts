@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
 import { encodeValue } from '../../../src/apps/typed/values/index.ts';
+import { runAll } from '../../../src/base/steps.ts';
 import { CrashLocation } from '../../../src/node/machine/crash-location.ts';
 import { Runner } from '../../../src/node/machine/runner.ts';
 import { EntryWriter } from '../../../src/wire/batch/entries.ts';
@@ -70,6 +71,6 @@ test('a restore that precedes the naming of the code reaches that code, whicheve
   const mark = { ...batch(1, ''), sectionBytes: null, restored: { lastIndex: 0, holds: true } };
   runner.apply({ kind: 'apply', run: 1, batches: [mark], bytes: new Uint8Array(0) });
   assert.equal(runner.stateHash().digest, '1');
-  runner.upgradeCode(newMachine(), true);
+  runAll(runner.upgrading(newMachine(), true));
   assert.equal(runner.stateHash().digest, '1');
 });

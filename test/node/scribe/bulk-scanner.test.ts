@@ -7,8 +7,8 @@ import { BulkScanner } from '../../../src/node/scribe/blobs/bulk-scanner.ts';
 import { JournalStore } from '../../../src/node/scribe/log-store.ts';
 import { BlobFiles } from '../../../src/storage/blobs/blob-files.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { BULK_HEADROOM_BYTES, encodeBulkInPlace, STUB_BYTES } from '../../../src/wire/batch/batch.ts';
-import { BLOB_BLOCK_BYTES, encodePieces, pieceIn, toggleSalt } from '../../../src/wire/blob.ts';
+import { BULK_HEADROOM_BYTES, encodeBulkInPlace } from '../../../src/wire/batch/batch.ts';
+import { BLOB_BLOCK_BYTES, encodePieces, pieceIn, toggleSaltOfParts } from '../../../src/wire/blob.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { freshJournal, IDENTITY, makeBatch, TestJournal } from '../../storage/temporary.ts';
 
@@ -16,7 +16,7 @@ import { freshJournal, IDENTITY, makeBatch, TestJournal } from '../../storage/te
 function outOfLineValueAt(index: number): Uint8Array {
   const pieces = encodePieces([Buffer.alloc(BLOB_BLOCK_BYTES, index)]);
   const content = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), ...pieces]).subarray(BULK_HEADROOM_BYTES);
-  toggleSalt(pieceIn(content).sums, index, 0);
+  toggleSaltOfParts(pieceIn(content).sums, { dataBlob: index, offset: 0 });
   const at = { term: 1, firstIndex: index, timestampMillis: 1 };
   return encodeBulkInPlace(at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
 }
@@ -35,6 +35,7 @@ async function threeValues(context: TestContext, batchAt = outOfLineValueAt) {
     entries: new JournalStore(journal, 0),
     files,
     committedOnDisk: () => 3,
+    refreshDurableTail: () => 3,
     isDurable: () => true,
     wants: () => true,
   });
@@ -53,9 +54,9 @@ test('the scanner ignores out-of-line values that it has skipped, though the jou
 
 test('an out-of-line value with a damaged stub needs the log until the stub is repaired', async (context) => {
   const { opened, journal, files, scanner, saved } = await threeValues(context);
-  const { segment, position } = journal.findBulk(0, 2, 2)!;
+  const { segment, position } = journal.findBulk(0, 2, 2, 1)[0]!;
   const [path] = files.kept.pathsOf(segment);
-  const bytes = readFileSync(path).subarray(0, position + STUB_BYTES);
+  const bytes = readFileSync(path).subarray(0, position + (await journal.readStubs(0, 1, 1)).length);
   writeFileSync(path, bytes.fill(0, position), { flag: 'r+' });
   await scanner.scan();
   await assert.rejects(scanner.keep(), { code: 'CORRUPT' });
@@ -100,7 +101,7 @@ test('out-of-line values stay readable when compaction moves their batches, also
 
   // After a restart, the scan finds the new places. The old segment is then no longer needed.
   const reopened = await BlobFiles.open(directory, IDENTITY.clusterId);
-  const facts = { committedOnDisk: () => 3, isDurable: () => true, wants: () => true };
+  const facts = { committedOnDisk: () => 3, refreshDurableTail: () => 3, isDurable: () => true, wants: () => true };
   const rescanner = new BulkScanner({ entries: new JournalStore(journal, 0), files: reopened, ...facts });
   await rescanner.scan();
   await rescanner.sweep();

@@ -258,7 +258,7 @@ test('commands wait behind an out-of-line value until the scribes say that it do
     propose: (proposal) => proposal.settle({ kind: 'applied', firstIndex: 1, results: BYTE }),
   });
   const proposeBoth = (): void => {
-    for (const outOfLineValue of [{ length: 1, pieces: [] }, undefined])
+    for (const outOfLineValue of [BYTE, undefined])
       admission.propose({
         count: 0,
         bytes: 60,

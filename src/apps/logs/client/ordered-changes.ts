@@ -2,8 +2,8 @@
  * Keeps one client's changes to a named log in the order of their calls, and keeps holes out of that order.
  *
  * Changes are held until their tick ends. Appends that are held one behind the other are gathered into one change, which
- * is one atomic append for the cluster, and is often large enough to be written only once (../format/out-of-line.ts).
- * Each caller still gets its own index.
+ * is one atomic append for the cluster. Each caller still gets its own index. A change that can gather no more leaves at
+ * once, so that the cluster stores it while the caller goes on.
  *
  * The cluster treats every command on its own. If two commands are in flight, the first may be refused or sent again
  * after a failover, while the second is applied. So the changes of one log travel in flights. A flight is as many
@@ -39,7 +39,7 @@ import {
   type SequenceMark,
   STATUS,
 } from '../format/operations.ts';
-import { MAX_RECORD_BYTES, MIN_OUT_OF_LINE_BYTES, outOfLineBytesOf } from '../format/out-of-line.ts';
+import { MAX_RECORD_BYTES, outOfLineBytesOf } from '../format/out-of-line.ts';
 import { TIER_OPERATION } from '../format/tiers.ts';
 import { GatheredRecords, MAX_GATHERED_BYTES } from './gathered-records.ts';
 import { type CommandInProgress, refusalOf, type Sender, type Waiting } from './sender.ts';
@@ -77,6 +77,8 @@ const MAX_BYTES_IN_FLIGHT = 8 * 1024 * 1024;
 /** A producer should wait once a lane has this many bytes that are not settled. Each call counts as CALL_BYTES more. */
 const MAX_PENDING_BYTES = 2 * MAX_BYTES_IN_FLIGHT;
 const CALL_BYTES = 256;
+/** A change of this size is likely to be followed by more, and so gets a `SequenceMark` even on a quiet log. */
+const MIN_MARKED_BYTES = 16 * 1024;
 
 type InlineAppend = Append & { readonly records: readonly Uint8Array[] };
 const NO_RECORDS: readonly Uint8Array[] = [];
@@ -131,12 +133,6 @@ class Change implements Waiting {
   /** The memory that this change takes until it is settled. */
   get pendingBytes(): number {
     return this.bytes + CALL_BYTES * this.callers.length;
-  }
-
-  /** The operation with its records, which must be encoded at once. */
-  get whole(): Operation {
-    const { operation, records } = this;
-    return records === null ? (operation as Operation) : { ...(operation as Append), records: records.views() };
   }
 
   resolve(answer: Answer): void {
@@ -276,17 +272,26 @@ class Lane {
     if (!isAppend(operation) || !change?.gathers(operation, bytes, isLinked, this.#sender.isPlain(this.#log))) {
       // A burst that has filled one change will probably fill the next.
       const isBurst = isSameTick && bytes < MAX_GATHERED_BYTES && newest!.bytes + bytes > MAX_GATHERED_BYTES;
+      if (isBurst) this.#sendEarly();
       change = new Change(this, operation, isBurst ? MAX_GATHERED_BYTES : bytes);
       change.isFirstInTick = !isSameTick;
       if (isLinked) change.linkedTo = newest;
       this.#held.push(change);
     }
     change.callers.push({ fulfil, fail, offset: change.records?.count ?? 0 });
-    change.records?.add((operation as InlineAppend).records);
+    if (isAppend(operation)) for (const record of operation.records) change.records!.add(record);
     this.#pendingBytes += bytes + CALL_BYTES;
     this.#newest = change;
     this.#newestTick = tick;
     return change;
+  }
+
+  /** Sends the held changes in the middle of a tick. The caller is about to hold another, so the lane is not idle. */
+  #sendEarly(): void {
+    if (this.#isStopped) return;
+    this.#isBusy = true;
+    this.#sendWhatMayLeave();
+    this.#sender.flush();
   }
 
   /** Called at the end of a tick in which changes were called. */
@@ -396,7 +401,7 @@ class Lane {
 
   /** A small change to a quiet log gets no mark, because it would cost the state machine work, and rarely be of use. */
   #firstMark({ bytes }: Change): SequenceMark | null {
-    if (!this.#isBusy && bytes < MIN_OUT_OF_LINE_BYTES) return null;
+    if (!this.#isBusy && bytes < MIN_MARKED_BYTES) return null;
     return { lane: this.#newId(), sequence: 1 };
   }
 
@@ -407,9 +412,9 @@ class Lane {
   }
 
   #beginFlight(change: Change, mark: SequenceMark | null): void {
-    const operation = change.whole;
+    const operation = change.operation as Operation;
     const marked = mark === null ? operation : ({ ...operation, mark } as Operation);
-    const command = this.#sender.add(marked, change) as CommandInProgress;
+    const command = this.#sender.add(marked, change, null, change.records) as CommandInProgress;
     const flight = { command, mark, changes: [], unansweredCount: 0, conditions: 0, bytes: 0 };
     this.#flights.push(flight);
     noteSent(change, flight);
@@ -418,13 +423,14 @@ class Lane {
   /** Returns false if the flight's command has left or is full, or if the change may not share a flight. */
   #joinFlight(change: Change, flight: Flight): boolean {
     if (change.linkedTo !== null || (flight.conditions & ~conditionsOf(change.operation!)) !== 0) return false;
-    if (!this.#sender.isOpen(flight.command) || this.#sender.add(change.whole, change, flight.command) === null)
+    const { command } = flight;
+    if (!this.#sender.isOpen(command) || this.#sender.add(change.operation!, change, command, change.records) === null)
       return false;
     noteSent(change, flight);
     return true;
   }
 
-  #sendHeld(): void {
+  #sendWhatMayLeave(): void {
     while (this.#nextHeld < this.#held.length && this.#failed.length === 0) {
       const position = this.#nextHeld++;
       if (!this.#send(this.#held[position] as Change)) {
@@ -433,6 +439,10 @@ class Lane {
       }
       this.#held[position] = undefined;
     }
+  }
+
+  #sendHeld(): void {
+    this.#sendWhatMayLeave();
     this.#checkDrain();
     if (2 * this.#nextHeld >= this.#held.length) {
       this.#held = this.#held.slice(this.#nextHeld);

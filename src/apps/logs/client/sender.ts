@@ -3,7 +3,7 @@
  * are submitted at about the same time are sent as one command, so a thousand appends cost the cluster little more than
  * one. The command's result has one answer for each operation, in order, and each caller gets its own answer.
  *
- * Large appends put their records into the command's out-of-line value, which the state machine never sees. This file
+ * Appends put their records into the command's out-of-line value, which the state machine never sees. This file
  * also turns the state machine's refusals into errors. A worker uses a `Sender` for its own operations too.
  */
 
@@ -14,9 +14,9 @@ import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import { Batcher } from '../../../net/rpc/batcher.ts';
 import type { LogService, ProposeOptions } from '../../../node/client/log-service.ts';
 import { beyondTail, fenced, neededBySnapshot } from '../../../storage/log.ts';
+import { copierOf } from '../../../wire/blob.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
-import { isJson } from '../format/json.ts';
 import {
   type Answer,
   decodeAnswers,
@@ -26,16 +26,10 @@ import {
   type Operation,
   STATUS,
 } from '../format/operations.ts';
-import {
-  isOutOfLine,
-  MAX_RECORD_BYTES,
-  MAX_STORED_BYTES,
-  outOfLineBytesOf,
-  tooLarge,
-  writeOutOfLine,
-} from '../format/out-of-line.ts';
+import { isOutOfLine, MAX_RECORD_BYTES, MAX_STORED_BYTES, outOfLineBytesOf, tooLarge } from '../format/out-of-line.ts';
 import { STREAM_STATUS } from '../format/streams.ts';
-import { OutOfLineChoice } from './out-of-line-choice.ts';
+import { GatheredRecords } from './gathered-records.ts';
+import { Scatter } from './scatter.ts';
 
 /** Options of `NamedLogs`. */
 export interface LogsOptions {
@@ -53,16 +47,16 @@ export interface Waiting {
   reject(error: unknown): void;
 }
 
-/** A buffer from `pool`, and the writer that fills it. */
-interface Pooled {
+/** A command that is being filled: encoded operations, and the caller of each in the same order. */
+interface Command {
+  /** A buffer from `pool`, and the writer that fills it. */
   readonly memory: Buffer;
   readonly writer: ByteWriter;
-}
-
-/** A command that is being filled: encoded operations, and the caller of each in the same order. */
-interface Command extends Pooled {
-  /** The records of the command's large appends. Null if it has none. */
-  outOfLineValue: Pooled | null;
+  /** The parts of the command's out-of-line value, and their total size. Each has the records of one append. */
+  readonly parts: Uint8Array[];
+  valueBytes: number;
+  /** The parts that the sender has copied itself, and must release. */
+  readonly copies: GatheredRecords[];
   readonly callers: Waiting[];
 }
 
@@ -79,18 +73,10 @@ const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
  * is just below OUT_OF_LINE_PIECE_BYTES, so that an out-of-line value of this size need not be split for sending.
  */
 const MAX_COMMAND_BYTES = 1_040_000;
-/**
- * In an out-of-line append, the operation holds a description of its records instead of the records themselves. This is
- * the size in bytes of that description, if the records have at most 1 MiB together.
- */
-const OUT_OF_LINE_RECORDS_BYTES = 14;
 /** `#plainLogs` is cleared when it reaches this size. */
 const MAX_PLAIN_LOGS = 65_536;
 
-function writerFor(expectedBytes: number): Pooled {
-  const memory = pool.take(expectedBytes);
-  return { memory, writer: new ByteWriter(memory) };
-}
+type WithRecords = Extract<Operation, { records: unknown }>;
 
 export class Sender {
   readonly #service: LogService;
@@ -106,11 +92,16 @@ export class Sender {
   readonly #plainLogs = new Set<string>();
   /** Size of the previous command, used as the estimate for the next buffer. */
   #lastBytes = 256;
-  readonly #outOfLineChoice = new OutOfLineChoice();
+  /** The size of the out-of-line value of the command that is being filled. */
+  #valueBytes = 0;
+  readonly #scatter = new Scatter();
   readonly #batcher = new Batcher<Command>({
     maxBytes: () => MAX_COMMAND_BYTES,
     maxItems: MAX_OPERATIONS,
-    create: () => ({ outOfLineValue: null, callers: [], ...writerFor(this.#lastBytes) }),
+    create: () => {
+      const memory = pool.take(this.#lastBytes);
+      return { memory, writer: new ByteWriter(memory), parts: [], valueBytes: 0, copies: [], callers: [] };
+    },
     send: (command, options) => void this.#propose(command, options),
   });
 
@@ -165,15 +156,33 @@ export class Sender {
   /**
    * Encodes an operation into a command, and returns that command. If `only` is given, and the operation cannot join
    * that command, returns null and does nothing. Throws if the operation is too large.
+   * @param gathered - Stands for the records of an append. It is not copied, and must not change until the answer.
    */
-  add(operation: Operation, waiting: Waiting, only: CommandInProgress | null = null): CommandInProgress | null {
+  add(
+    operation: Operation,
+    waiting: Waiting,
+    only: CommandInProgress | null = null,
+    gathered: GatheredRecords | null = null,
+  ): CommandInProgress | null {
+    if (!('records' in operation) || isOutOfLine(operation.records)) return this.#addInline(operation, waiting, only);
+    const maxRecordBytes = isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES;
+    const bytes = gathered?.bytes ?? outOfLineBytesOf(operation.records, maxRecordBytes);
+    if (bytes === 0 || this.#scatter.isForTail(operation.log, bytes))
+      return this.#addInline(
+        gathered === null ? operation : { ...operation, records: gathered.views() },
+        waiting,
+        only,
+      );
+    if (gathered !== null) return this.#addOutOfLine(operation, gathered, waiting, only);
+    const copy = new GatheredRecords(bytes);
+    for (const record of operation.records) copy.add(record);
+    const command = this.#addOutOfLine(operation, copy, waiting, only);
+    command?.copies.push(copy);
+    return command;
+  }
+
+  #addInline(operation: Operation, waiting: Waiting, only: CommandInProgress | null): Command | null {
     const isAppend = 'records' in operation;
-    const bytes =
-      isAppend && !isOutOfLine(operation.records)
-        ? outOfLineBytesOf(operation.records, isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES)
-        : 0;
-    if (isAppend && this.#outOfLineChoice.takes(operation.log, bytes))
-      return this.#addOutOfLine(operation, operation.records as readonly Uint8Array[], bytes, waiting, only);
     const encoded = encodeOperation(operation, SCRATCH);
     if (encoded.length > MAX_ENTRY_BYTES) throw tooLarge('an operation takes', encoded.length, MAX_ENTRY_BYTES);
     // A cursor that is set behind appends shares their command, and their fate if the leader's memory is full.
@@ -194,29 +203,30 @@ export class Sender {
     return only === null || this.#batcher.takes(only as Command, bytes, options);
   }
 
-  /** Adds an append whose `records` go into the command's out-of-line value, where they need `bytes` bytes. */
+  /** Adds an append whose `records` go into the command's out-of-line value. */
   #addOutOfLine(
-    operation: Extract<Operation, { records: unknown }>,
-    records: readonly Uint8Array[],
-    bytes: number,
+    operation: WithRecords,
+    records: GatheredRecords,
     waiting: Waiting,
     only: CommandInProgress | null,
   ): Command | null {
-    assert(bytes !== 0, 'only an append with records of its own goes out of line');
     const { kind, log } = operation;
-    // Encode the operation without its records first, to get its size. If it cannot be encoded, this throws before any
-    // record has been written to the out-of-line value.
-    const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + OUT_OF_LINE_RECORDS_BYTES;
     const isAssumedPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
-    if (!this.#mayJoin(only, headBytes + bytes, this.#appendOptions)) return null;
-    const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);
-    command.outOfLineValue ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));
-    const outOfLineRecords = writeOutOfLine(
-      command.outOfLineValue.writer,
-      records,
-      !isAssumedPlain && records.every(isJson),
-    );
-    command.writer.raw(encodeOperation({ ...operation, records: outOfLineRecords }, SCRATCH));
+    const place = { offset: this.#valueBytes, isJson: !isAssumedPlain && records.areJson(), runs: records.runs() };
+    const placed = { ...operation, records: place };
+    let encoded = encodeOperation(placed, SCRATCH);
+    const bytes = encoded.length + records.bytes;
+    if (!this.#mayJoin(only, bytes, this.#appendOptions)) return null;
+    const command = this.#batcher.batchFor(bytes, this.#appendOptions);
+    // If the append has begun a new command, its records come first.
+    if (command.valueBytes !== place.offset) {
+      place.offset = command.valueBytes;
+      encoded = encodeOperation(placed, SCRATCH);
+    }
+    command.writer.raw(encoded);
+    command.parts.push(records.encoded);
+    command.valueBytes += records.bytes;
+    this.#valueBytes = command.valueBytes;
     command.callers.push(kind === OPERATION.append ? this.#notingJson(log, isAssumedPlain, waiting) : waiting);
     return command;
   }
@@ -235,21 +245,22 @@ export class Sender {
   }
 
   /** Proposes a finished command, and passes each answer, or the command's error, to the callers. */
-  async #propose({ memory, writer, outOfLineValue, callers }: Command, options: ProposeOptions): Promise<void> {
+  async #propose(command: Command, options: ProposeOptions): Promise<void> {
+    const { memory, writer, parts, valueBytes, copies, callers } = command;
+    this.#valueBytes = 0;
+    this.#lastBytes = writer.length;
     try {
       assert(callers.length <= MAX_OPERATIONS, 'a command has no more operations than the state machine accepts');
       assert((callers.length === 0) === (writer.length === 0), 'a command has operations exactly if it has callers');
-      assert(
-        outOfLineValue === null || options.evenIfFull !== true,
-        'only commands of appends have an out-of-line value',
-      );
+      assert(valueBytes === 0 || options.evenIfFull !== true, 'only commands of appends have an out-of-line value');
+      const joined = parts.length > 1 ? pool.take(valueBytes) : null;
+      const outOfLineValue = joined === null ? parts[0] : copierOf(parts)(joined.subarray(0, valueBytes));
       const applied = this.#service.propose(
         writer.written(),
-        outOfLineValue === null ? options : { outOfLineValue: outOfLineValue.writer.written(), ...options },
+        outOfLineValue === undefined ? options : { outOfLineValue, ...options },
       );
-      if (outOfLineValue !== null) pool.give(outOfLineValue.memory);
-      this.#lastBytes = writer.length;
-      this.#outOfLineChoice.sent(writer.length + (outOfLineValue?.writer.length ?? 0));
+      if (joined !== null) pool.give(joined);
+      for (const copy of copies) copy.release();
       const { result } = await applied;
       pool.give(memory);
       const answers = decodeAnswers(result, callers.length);

@@ -203,7 +203,6 @@ export interface Answer {
 }
 
 const ANSWER_BYTES = 10;
-const MARK_BYTES = 17;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /** Returns the name of the cursor with which a receiving shard holds the sender's log. */
@@ -217,32 +216,25 @@ export const END_OF_HOLD = Number.MAX_SAFE_INTEGER;
  * be a view of the given buffer. Throws a RangeError if a number is not an integer from 0 to 2^53 - 1.
  */
 export function encodeOperation(operation: Operation, memory: number | Buffer = 256): Uint8Array {
-  if ('mark' in operation) {
-    const { mark, ...change } = operation;
-    const writer = new ByteWriter(MARK_BYTES);
-    writer.u8(OPERATION.mark);
-    writer.u64(mark!.lane);
-    writer.u64(mark!.sequence);
-    return Buffer.concat([writer.written(), encodeOperation(change, memory)]);
-  }
-  if ('dropUnread' in operation) {
-    const { dropUnread: _, ...change } = operation;
-    return Buffer.concat([Uint8Array.of(OPERATION.dropUnread), encodeOperation(change, memory)]);
-  }
-  if ('basedOn' in operation) {
-    const { basedOn, ...change } = operation;
-    return Buffer.concat([
-      Uint8Array.of(OPERATION.basedOn),
-      RECORD_ID.encode(basedOn!),
-      encodeOperation(change, memory),
-    ]);
-  }
   if (operation.kind === OPERATION.releaseHold) return Uint8Array.of(operation.kind);
   if (isGroupOperation(operation)) return encodeGroupOperation(operation);
   if (isStreamOperation(operation)) return encodeStreamOperation(operation, memory);
   if (isHiddenOperation(operation)) return encodeHiddenOperation(operation);
-  if (isTierOperation(operation)) return encodeTierOperation(operation);
   const writer = new ByteWriter(memory);
+  if ('mark' in operation && operation.mark !== undefined) {
+    writer.u8(OPERATION.mark);
+    writer.u64(operation.mark.lane);
+    writer.u64(operation.mark.sequence);
+  }
+  if ('dropUnread' in operation) writer.u8(OPERATION.dropUnread);
+  if ('basedOn' in operation) {
+    writer.u8(OPERATION.basedOn);
+    RECORD_ID.write(writer, operation.basedOn!);
+  }
+  if (isTierOperation(operation)) {
+    writer.raw(encodeTierOperation(operation));
+    return writer.written();
+  }
   writer.u8(operation.kind);
   writer.ascii(operation.log);
   if ('fence' in operation) writer.u64(operation.fence);

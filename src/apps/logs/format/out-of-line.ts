@@ -1,8 +1,9 @@
 /**
  * How an append to a named log carries its records. There are two forms:
  *
- * - Inline, for small appends. The operation has `u32 count`, and `u32 length, bytes` for each record.
- * - Out of line, for large appends. The records are stored in the command's out-of-line value, in the format of
+ * - Inline, for a worker's own appends and for tiny appends to very many logs (../client/scatter.ts). The operation has
+ *   `u32 count`, and `u32 length, bytes` for each record.
+ * - Out of line, for all other appends. The records are stored in the command's out-of-line value, in the format of
  *   records.ts, with each timestamp set to 0. The operation has OUT_OF_LINE in place of the count, and then an
  *   `OutOfLineRecords`.
  *
@@ -13,18 +14,14 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_OUT_OF_LINE_BYTES } from '../../../core/limits.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
 import { isJson } from './json.ts';
-import { joined, RECORD_HEADER_BYTES } from './records.ts';
+import { RECORD_HEADER_BYTES, TIME_OFFSET } from './records.ts';
 
 const { flag, list, struct, u8, u32 } = codec;
 
-/**
- * An append of at least this many bytes always goes out of line. Compaction also uses this threshold, to decide which
- * extents are small enough to merge (state/tiers/planner.ts).
- */
-export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
+/** Compaction merges the extents of out-of-line records that are smaller than this (state/tiers/planner.ts). */
+export const SMALL_EXTENT_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 /** The largest record that a log stores. It allows for the header that a dead letter adds to the original record. */
 export const MAX_STORED_BYTES = MAX_RECORD_BYTES + 1024;
@@ -94,84 +91,35 @@ export function outOfLineBytesOf(records: readonly Uint8Array[], maxRecordBytes:
 export const tooLarge = (what: string, bytes: number, bound: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} ${bytes} bytes, but the limit is ${bound}; split the data`);
 
-/** Appends `records` to the out-of-line value that `value` is writing, and returns their location. */
-export function writeOutOfLine(value: ByteWriter, records: readonly Uint8Array[], areJson: boolean): OutOfLineRecords {
-  const offset = value.length;
-  const runs = [{ count: 0, bytes: 0 }];
-  for (const record of records) {
-    const bytes = RECORD_HEADER_BYTES + record.length;
-    if (runs.at(-1)!.count > 0 && runs.at(-1)!.bytes + bytes > MAX_RUN_BYTES) runs.push({ count: 0, bytes: 0 });
-    runs.at(-1)!.count++;
-    runs.at(-1)!.bytes += bytes;
-    value.u32(record.length);
-    value.u64(0);
-    value.raw(record);
-  }
-  return { offset, isJson: areJson, runs };
-}
-
 /**
- * Throws unless an out-of-line value contains exactly the records that `appends` declare. `parts` are the consecutive
- * buffers of the value. The leader calls this before proposing, because the state machine cannot read the value.
+ * Throws unless an out-of-line value contains exactly the records that `appends` declare. The leader calls this before
+ * proposing, because the state machine cannot read the value.
  */
-export function checkOutOfLineValue(appends: readonly OutOfLineRecords[], parts: readonly Uint8Array[]): void {
-  if (appends.flatMap(({ runs }) => runs).reduce((sum, { count }) => sum + count, 0) > MAX_OUT_OF_LINE_RECORDS)
-    throw new Error('the out-of-line value has too many records');
-  const cursor = new PartCursor(parts);
+export function checkOutOfLineValue(appends: readonly OutOfLineRecords[], value: Uint8Array): void {
+  let records = 0;
+  let at = 0;
   for (const { offset, runs, isJson: mustBeJson } of appends) {
-    if (offset !== cursor.offset) throw new Error('the appends in the out-of-line value are not contiguous');
+    if (offset !== at) throw new Error('the appends in the out-of-line value are not contiguous');
     for (const { count, bytes } of runs) {
-      const end = cursor.offset + bytes;
-      for (let left = count; left > 0; left--) {
-        const length = cursor.u32();
-        if (cursor.u32() !== 0 || cursor.u32() !== 0) throw new Error('an out-of-line record must have the time 0');
-        if (!mustBeJson) cursor.skip(length);
-        else if (!isJson(cursor.take(length))) throw new Error('a record is not JSON');
-      }
-      if (cursor.offset !== end) throw new Error('the records of a run do not have the declared size');
+      records += count;
+      if (records > MAX_OUT_OF_LINE_RECORDS) throw new Error('the out-of-line value has too many records');
+      if (at + bytes > value.length) throw new Error('the out-of-line value ends inside a record');
+      checkRun(value, at, at + bytes, count, mustBeJson);
+      at += bytes;
     }
   }
-  if (cursor.offset !== parts.reduce((sum, { length }) => sum + length, 0))
-    throw new Error('the out-of-line value has extra bytes after its last record');
+  if (at !== value.length) throw new Error('the out-of-line value has extra bytes after its last record');
 }
 
-/** Reads sequentially through several buffers as if they were one. */
-class PartCursor {
-  offset = 0;
-  readonly #parts: readonly Uint8Array[];
-  #part = 0;
-  #used = 0;
-
-  constructor(parts: readonly Uint8Array[]) {
-    this.#parts = parts;
+function checkRun(value: Uint8Array, start: number, end: number, count: number, mustBeJson: boolean): void {
+  let at = start;
+  let left = count;
+  for (; left > 0 && at + RECORD_HEADER_BYTES <= end; left--) {
+    if (u32At(value, at + TIME_OFFSET) !== 0 || u32At(value, at + TIME_OFFSET + 4) !== 0)
+      throw new Error('an out-of-line record must have the time 0');
+    const content = at + RECORD_HEADER_BYTES;
+    at = content + u32At(value, at);
+    if (mustBeJson && at <= end && !isJson(value.subarray(content, at))) throw new Error('a record is not JSON');
   }
-
-  u32(): number {
-    const part = this.#parts[this.#part];
-    const used = this.#used;
-    if (part === undefined || used + 4 > part.length) return u32At(this.take(4), 0);
-    this.skip(4);
-    return u32At(part, used);
-  }
-
-  take(length: number): Uint8Array {
-    const views: Uint8Array[] = [];
-    this.skip(length, views);
-    return joined(views);
-  }
-
-  skip(length: number, views?: Uint8Array[]): void {
-    for (const end = this.offset + length; this.offset < end; ) {
-      const part = this.#parts[this.#part];
-      if (part === undefined) throw new Error('the out-of-line value ends inside a record');
-      const bytes = Math.min(end - this.offset, part.length - this.#used);
-      views?.push(part.subarray(this.#used, this.#used + bytes));
-      this.offset += bytes;
-      this.#used += bytes;
-      if (this.#used === part.length) {
-        this.#part = this.#part + 1;
-        this.#used = 0;
-      }
-    }
-  }
+  if (left > 0 || at !== end) throw new Error('the records of a run do not have the declared size');
 }

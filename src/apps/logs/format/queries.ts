@@ -29,13 +29,19 @@ import { RETENTION, type Retention } from './tiers.ts';
 
 const { custom, flag, list, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
+/** Each value implies those before it. `hasBodies` means that a body was applied (src/wire/batch/body.ts). */
+export const ABILITY = { marks: 1, takesBodies: 2, hasBodies: 3 } as const;
+
 export const QUERY = {
   read: 1,
   part: 2,
   status: 3,
   list: 4,
-  /** Has no fields, and the answer `u8 1`. A client of release 0.3.0 asks this before it sends a `SequenceMark`. */
-  acceptsMarks: 5,
+  /**
+   * The one query that every version answers with what it can do. The answer is a u8 of ABILITY. Without fields, the
+   * answer is always `marks`: a client of release 0.3.0 asks so before it sends a `SequenceMark`.
+   */
+  abilities: 5,
   readers: 6,
   snapshot: 7,
   catalog: 16,

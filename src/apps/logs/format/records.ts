@@ -2,16 +2,16 @@
  * The encoding of a named log's records, which is the same in memory, in a data blob and in the answer to a read:
  * `u32 length, u64 time in ms, bytes`, little-endian. Records follow each other without gaps.
  *
- * A record that arrived in an out-of-line value is stored with the time 0, because the client encoded the record before
- * the leader assigned a time. Its real time is that of the preceding record. If it is the first record of its extent,
- * its real time is the time that is stored with the extent.
+ * A client encodes its records with the time 0, because the leader assigns the time later. The leader then writes the
+ * time into the first record of each out-of-line value in a body. The real time of a record with the time 0 is that of
+ * the preceding record. If it is the first record of its extent, its real time is the time that is stored with the extent.
  */
 
 import { u32At } from '../../../wire/byte-reader.ts';
 import { putU64 } from '../../../wire/byte-writer.ts';
 
 export const RECORD_HEADER_BYTES = 12;
-const TIME_OFFSET = 4;
+export const TIME_OFFSET = 4;
 
 /** Offset of the record after the one at `offset`. */
 export const recordAfter = (bytes: Uint8Array, offset: number): number =>

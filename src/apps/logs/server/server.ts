@@ -9,6 +9,7 @@
  * - waiters.ts keeps long polls waiting. A long poll waits for records (this file), for a consumer group's work
  *   (waiting-consumers.ts), or for a change of any log (change-notifier.ts).
  * - summary.ts gathers statistics about the logs, and status.ts turns them into status, alarms and metrics.
+ * - value-policy.ts checks the records of appends before the leader logs them.
  * - tiers/flusher.ts flushes and compacts records, on the leader only.
  */
 
@@ -25,8 +26,6 @@ import type { Caller } from '../../../node/worker/service.ts';
 import { namesExtents } from '../format/flushed-page.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
 import { isHidden } from '../format/hidden-logs.ts';
-import { decodeCommand, outOfLineRecordsOf } from '../format/operations.ts';
-import { checkOutOfLineValue, MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 import {
   CHANGES_QUERY,
   decodeCatalog,
@@ -46,8 +45,8 @@ import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { type LogsStatus, logsMetrics, logsStatus, updateLogsAlarms } from './status.ts';
 import { groupSummary, LogSummary, storageStats } from './summary.ts';
-import { outOfLineDataBlobBytesOf } from './tiers/flush-thresholds.ts';
 import { Flusher } from './tiers/flusher.ts';
+import { ValuePolicy } from './value-policy.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingConsumers } from './waiting-consumers.ts';
 
@@ -76,19 +75,9 @@ export class LogServer implements BuiltInService {
 
   constructor(host: LogHost) {
     this.#host = host;
-    this.outOfLineValues = {
-      dataBlobBytes: outOfLineDataBlobBytesOf(host.flushing),
-      dataBlobMillis: host.flushing.flushMillis,
-      check: (command, outOfLineValue) => {
-        const operations = decodeCommand(command, Number.POSITIVE_INFINITY);
-        const appends = operations.flatMap((operation) => outOfLineRecordsOf(operation) ?? []);
-        checkOutOfLineValue(appends, outOfLineValue);
-        for (const { runs } of appends)
-          for (const { bytes } of runs) if (bytes < MIN_OUT_OF_LINE_BYTES) this.#flusher.expectSmall(1);
-      },
-    };
     this.#pages = new PageReader(host.dataBlobs, host.barrier);
     this.#flusher = new Flusher(host);
+    this.outOfLineValues = new ValuePolicy(host, this.#flusher);
     this.#diskBound = new DiskBound(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters);
     this.#summary = new LogSummary(
@@ -270,7 +259,7 @@ class WaitingPages {
     const pages = this.#underWay.get(log) ?? new Map<string, Promise<Uint8Array>>();
     const shared = pages.get(place);
     if (shared !== undefined) return shared;
-    const page = this.#pages.page(query, this.#host.readApplied).finally(() => {
+    const page = this.#pages.page(query, this.#host.readHint).finally(() => {
       pages.delete(place);
       if (pages.size === 0 && this.#underWay.get(log) === pages) this.#underWay.delete(log);
     });

@@ -16,7 +16,11 @@
  * then fetches the records from the data blobs.
  */
 
-import { type BuiltInStateMachine, outOfLineValueOf } from '../../../node/machine/built-in-contract.ts';
+import {
+  type BuiltInStateMachine,
+  outOfLineValueOf,
+  RESTORE_IN_STEPS,
+} from '../../../node/machine/built-in-contract.ts';
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { PLACE, PLACEMENT_COMMAND, type PlacementReport, UNPLACED } from '../../placement/format.ts';
@@ -27,6 +31,7 @@ import { isHidden, SNAPSHOT } from '../format/hidden-logs.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
 import {
+  ABILITY,
   CATALOG,
   FLUSHED_QUERY,
   FLUSHED_RANGES,
@@ -50,6 +55,7 @@ import type { Records } from './records.ts';
 import { measureLogs } from './sizes.ts';
 import { LogTable } from './table.ts';
 import { plan } from './tiers/planner.ts';
+import type { Seams } from './tiers/seams.ts';
 
 /** Maximum number of names in the answer to a LIST_QUERY. */
 const MAX_LISTED = 1000;
@@ -67,7 +73,8 @@ export function namedLogsOf(table: LogTable): BuiltInStateMachine {
       if (command[0] === PLACEMENT_COMMAND.place && table.version >= 7)
         return void table.streams.fitInto(PLACE.decode(command).memoryBytes);
       const { index } = context;
-      const outOfLineValue = outOfLineValueOf(context);
+      const place = outOfLineValueOf(context);
+      const outOfLineValue = table.version >= 8 ? place : place && { ...place, isTimed: false };
       const operations = decodeCommand(command, outOfLineValue?.length, table.version);
       if (outOfLineValue !== undefined) table.ledger.noteOutOfLineValue(outOfLineValue, index);
       table.ledger.outOfLineValue = outOfLineValue;
@@ -83,7 +90,9 @@ export function namedLogsOf(table: LogTable): BuiltInStateMachine {
     measureBounds: (nowMillis) => table.measureBounds(nowMillis),
     freeze: () => table.freeze(),
     snapshot: () => table.snapshot(),
-    restore: (pieces) => table.restore(pieces),
+    restore: Object.assign((pieces: Iterable<Uint8Array>) => table.restore(pieces), {
+      [RESTORE_IN_STEPS]: (pieces: Iterable<Uint8Array>) => table.restoring(pieces),
+    }),
   };
 }
 
@@ -97,8 +106,9 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
   const reader = new ByteReader(query);
   const kind = reader.u8();
   switch (kind) {
-    case QUERY.acceptsMarks:
-      return Uint8Array.of(1);
+    case QUERY.abilities:
+      if (reader.isAtEnd || table.version < 8) return Uint8Array.of(ABILITY.marks);
+      return Uint8Array.of(table.ledger.hasBodies ? ABILITY.hasBodies : ABILITY.takesBodies);
     case QUERY.read:
       return read(table, reader);
     case QUERY.status:
@@ -146,7 +156,7 @@ function read(table: LogTable, query: ByteReader): Uint8Array {
   // The time to wait concerns only the worker. It may be followed by the bytes that read tokens are to cover.
   const rest = query.rest();
   const readTokenBytes = rest.length < 8 ? 0 : Math.min(u32At(rest, 4), MAX_READ_TOKEN_BYTES);
-  return pageOf(records, head.written(), from, limit, readTokenBytes);
+  return pageOf(records, table.ledger.seams, head.written(), from, limit, readTokenBytes);
 }
 
 function status(table: LogTable, name: string): Uint8Array {
@@ -210,7 +220,14 @@ const MAX_LONG_LIST_EXTENTS = 1024;
  * Returns the answer to a read: the records if they are in the tail, and otherwise their extents. `head` is the encoded
  * start of the answer, which describes the log. `from` must not be below the log's first index.
  */
-function pageOf(records: Records, head: Uint8Array, from: number, limit: number, readTokenBytes: number): Uint8Array {
+function pageOf(
+  records: Records,
+  seams: Seams,
+  head: Uint8Array,
+  from: number,
+  limit: number,
+  readTokenBytes: number,
+): Uint8Array {
   const { tail } = records;
   if (from >= tail.firstIndex) return Buffer.concat([head, ...tail.read(from, limit, PAGE_BYTES)]);
   const maxBytes = Math.max(LISTED_BYTES, readTokenBytes);
@@ -226,7 +243,8 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number,
   const wantsMore = (): boolean =>
     extents.length < 2 || (bytes < maxBytes && bytesInMemory < PAGE_BYTES && extents.length < maxExtents);
   for (; position < records.extents.length && wantsMore(); position++) {
-    const extent = records.ownPartOf(position);
+    const whole = records.ownPartOf(position);
+    const extent = extents.length === 0 ? seams.endOf(whole, from) : whole;
     extents.push(extent);
     bytes += extent.bytes;
     bytesInMemory += extent.records?.length ?? 0;

@@ -82,21 +82,23 @@ export class Records {
 
   /**
    * Appends records that lie in the out-of-line value of the command that is being applied. These records are already
-   * in a data blob, so they become extents at once and never enter the tail.
+   * in a data blob, so they become extents at once and never enter the tail. Records that directly follow the last extent
+   * lengthen it, unless their time would be lost: it must be the extent's time, or stand in the value itself.
    */
   appendOutOfLine({ offset, runs }: OutOfLineRecords, oldestMillis: number): void {
-    const { dataBlob, offset: start } = this.#ledger.outOfLineValue!;
+    const { dataBlob, offset: start, isTimed = false } = this.#ledger.outOfLineValue!;
     const { extents, tail } = this;
     let firstIndex = tail.nextIndex;
     let at = start + offset;
     if (tail.firstIndex < firstIndex) this.#sealTail();
     for (const { count, bytes } of runs) {
-      const { last, length } = extents;
+      const { last } = extents;
       const goesOn =
         last?.dataBlob === dataBlob && last.offset + last.bytes === at && last.firstIndex + last.count === firstIndex;
-      if (goesOn && last.oldestMillis === oldestMillis && last.bytes + bytes <= MAX_RUN_BYTES)
-        extents.replace(length - 1, length, [{ ...last, count: last.count + count, bytes: last.bytes + bytes }]);
-      else extents.push({ dataBlob, offset: at, firstIndex, count, bytes, oldestMillis });
+      if (goesOn && (isTimed || last.oldestMillis === oldestMillis) && last.bytes + bytes <= MAX_RUN_BYTES) {
+        extents.grow(last, count, bytes);
+        this.#ledger.seams.note(dataBlob, at, firstIndex, oldestMillis);
+      } else extents.push({ dataBlob, offset: at, firstIndex, count, bytes, oldestMillis });
       firstIndex += count;
       at += bytes;
     }

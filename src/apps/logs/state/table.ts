@@ -690,6 +690,7 @@ export class LogTable {
     return joinFrozen([
       frozenValue(FORMAT.name, HEAD, this.#head),
       ...(this.#idBase === 0 ? [] : [frozenValue(FORMAT.name, ROW, { kind: 'idBase', idBase: this.#idBase })]),
+      ...(this.ledger.hasBodies ? [frozenValue(FORMAT.name, ROW, { kind: 'hasBodies' })] : []),
       this.ledger.freeze(),
       this.#partitions.freeze(this.ledger.checksumOfLogs.value),
       this.groups.freeze(),
@@ -712,6 +713,11 @@ export class LogTable {
    * call `declare` again for its logs.
    */
   restore(pieces: Iterable<Uint8Array>): void {
+    for (const _ of this.restoring(pieces));
+  }
+
+  /** Like `restore`, but yields before each row. */
+  *restoring(pieces: Iterable<Uint8Array>): Generator<void, void> {
     const iterator = pieces[Symbol.iterator]();
     const next = (): Uint8Array => {
       const { done, value } = iterator.next();
@@ -729,15 +735,19 @@ export class LogTable {
     this.#lastId = head.lastId;
     this.#isHeld = head.isHeld;
     this.#lanes.restore(head.lanes);
-    this.#restoreRows(readRows(next, ROW));
+    yield* this.#restoreRows(readRows(next, ROW));
   }
 
-  #restoreRows(rows: Iterable<Row>): void {
+  *#restoreRows(rows: Iterable<Row>): Generator<void, void> {
     let log: Log | null = null;
-    for (const row of rows)
+    for (const row of rows) {
+      yield;
       switch (row.kind) {
         case 'idBase':
           this.#idBase = row.idBase;
+          break;
+        case 'hasBodies':
+          this.ledger.hasBodies = true;
           break;
         case 'dataBlob':
           this.ledger.addDataBlob(row.id, row.bytes, row.hasOutOfLineValues);
@@ -770,6 +780,7 @@ export class LogTable {
         default:
           this.groups.restore(row);
       }
+    }
   }
 }
 

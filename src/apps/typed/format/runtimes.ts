@@ -6,7 +6,7 @@ import { newerData, olderData } from '../../../base/releases.ts';
  * change that could make the same log entries produce different results, a different digest or a different snapshot.
  * The recorded history in test/golden/machines helps to detect such changes.
  */
-export const RUNTIME_VERSION = 6;
+export const RUNTIME_VERSION = 7;
 /**
  * The oldest runtime version whose bundles this package can run. It must not exceed the runtime version of the last
  * release, or clusters of that release could not be upgraded.
@@ -27,6 +27,8 @@ export const RUNTIME_WITH = {
   placement: 6,
   /** The command `deliverTraced` (../deliveries/format.ts). */
   tracedDeliveries: 6,
+  /** Version 8 of the named logs, whose records arrive in the bodies of batches. */
+  logsVersion8: 7,
 } as const;
 
 /** Throws UNSUPPORTED_FORMAT unless this package supports `version` of the runtime. `what` begins the error's message. */

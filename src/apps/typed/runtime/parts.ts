@@ -110,7 +110,7 @@ export class Parts {
   constructor(definition: ConfiguredDefinition, runtime: number) {
     this.#definition = definition;
     this.runtime = runtime;
-    this.logs = new LogTable(runtime >= RUNTIME_WITH.logsVersion7 ? 7 : 6);
+    this.logs = new LogTable(runtime >= RUNTIME_WITH.logsVersion8 ? 8 : runtime >= RUNTIME_WITH.logsVersion7 ? 7 : 6);
     this.traces = new TraceContexts(this.logs);
     this.timers = new TimerTable(() => this.logs.ledger.admitsCopies);
     this.events = new Events(this.logs, definition.events, this.traces);

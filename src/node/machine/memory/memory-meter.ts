@@ -165,6 +165,11 @@ export class MemoryMeter {
     this.#watchProcess();
   }
 
+  /** Ends the GC profile, which would otherwise grow for as long as the thread lives. */
+  close(): void {
+    this.#profiler.stop();
+  }
+
   /** Updates the heap's share from the latest full collection. Forces a collection if the heap may have become full. */
   #sample(): void {
     const { objects, pages, outside } = readNow();

@@ -19,7 +19,6 @@ import type { Logger } from '../../../base/log.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
-import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 import { type DataBlobCatalog, deadBy } from '../../../wire/data-blob.ts';
 import type { Unarchived } from '../retention/plan.ts';
 
@@ -259,7 +258,7 @@ export class DataBlobRetention {
       // Evict a data blob only if this disk's own log says that it is cold, and the catalog saved on this disk lists it
       // as live. A tool that reads this disk alone can then tell which data blobs are absent, and why.
       if (!this.isCold(id) || id > this.#options.loggedColdThrough() || !this.files.catalog.live.includes(id)) continue;
-      bytes -= (this.files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES;
+      bytes -= this.files.find(id)?.bytes ?? 0;
       await this.files.remove(id);
       this.isFull = false;
     }

@@ -61,6 +61,8 @@ interface NewDataBlob {
   readonly kind: 'dataBlob';
   readonly id: number;
   readonly size: number;
+  /** True if the data blob ends at `size`. Otherwise the padding of its last block belongs to it. */
+  readonly isExact?: boolean | undefined;
   /** True if the data blob is the output of the leader's compaction. */
   readonly isCompacted?: boolean;
 }
@@ -201,12 +203,12 @@ export class BlobKeeper {
    * Copies a data blob whose bytes are in kept journal segments into a file of its own, so that the segments can be
    * deleted. Resolves with false if that is not possible now.
    */
-  async rewrite(id: number, pieces: () => Pieces): Promise<boolean> {
+  async rewrite(id: number, pieces: (bytes: number) => Pieces): Promise<boolean> {
     const files = this.#files;
     const size = this.#sizeOf([id]);
     if ((await this.#options.freeBytes()) < size) return false;
     try {
-      await this.#withReserve(size, () => files.folder.evenIfFull(() => files.store(id, pieces())));
+      await this.#withReserve(size, () => files.folder.evenIfFull(() => files.store(id, pieces(size), size)));
     } catch (error) {
       if (['RANGE_GONE', 'CORRUPT', 'NO_SPACE', 'CLOSED'].includes(codeOf(error))) return false;
       throw error;
@@ -267,7 +269,7 @@ export class BlobKeeper {
     this.#options.changed(true);
   }
 
-  async #writeDataBlob({ id, size, isCompacted = false }: NewDataBlob, pieces: Pieces): Promise<void> {
+  async #writeDataBlob({ id, size, isExact, isCompacted = false }: NewDataBlob, pieces: Pieces): Promise<void> {
     let left = size;
     const written = (bytes: number): void => {
       left -= bytes;
@@ -276,7 +278,7 @@ export class BlobKeeper {
     async function* counted(): AsyncGenerator<Piece, void> {
       for await (const piece of pieces) {
         yield piece;
-        written(piece.data.length);
+        written(Math.min(left, piece.data.length));
       }
     }
     if (!isCompacted) this.#lastSize = size;
@@ -285,7 +287,7 @@ export class BlobKeeper {
       const roomBytes = await (isCompacted ? this.#roomForCompaction() : this.#options.headroomBytes());
       if (roomBytes < this.#promisedBytes || this.#dataBlobs.count >= MAX_DATA_BLOBS)
         throw new ScriptoriumError('NO_SPACE', this.#whyNoRoom(size, isCompacted));
-      const write = (): Promise<void> => this.#files.store(id, counted());
+      const write = (): Promise<void> => this.#files.store(id, counted(), isExact === true ? size : undefined);
       await (isCompacted ? this.#withReserve(size, write) : write());
     } finally {
       written(left);
@@ -327,7 +329,7 @@ export class BlobKeeper {
   }
 
   #sizeOf(ids: readonly number[]): number {
-    return ids.reduce((sum, id) => sum + (this.#files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES, 0);
+    return ids.reduce((sum, id) => sum + (this.#files.find(id)?.bytes ?? 0), 0);
   }
 
   #check(snapshot: Snapshot | null): void {

@@ -35,6 +35,10 @@ export function factsOfLog(
       const { commit, durableTail } = driver.core;
       return Math.min(commit.index, durableTail.index);
     },
+    refreshDurableTail: () => {
+      driver.collectProgress();
+      return driver.core.durableTail.index;
+    },
     /** Whether the log could start at this snapshot. It cannot if, for example, the two contradict each other. */
     acceptsSnapshot: (snapshot: Snapshot) => driver.core.takes(snapshot),
     /** Whether the log durably has an entry of this index and term, or has already dropped that index. */

@@ -65,10 +65,7 @@ export class RangeReads {
    * the value. Without the wait, that reader would be told that the value does not exist.
    */
   async #awaitOutOfLineValues(ranges: readonly BlockRange[]): Promise<void> {
-    const scanner = this.#scanner;
-    const mayCome = ({ id, block, blocks }: BlockRange): boolean =>
-      typeof id === 'number' && (this.#files.find(id)?.blocks ?? 0) < block + blocks && scanner.mayBring(id);
-    if (ranges.some(mayCome) && !(await scanner.until(() => !ranges.some(mayCome))))
+    if (ranges.some((range) => this.#scanner.mayBring(range)) && !(await this.#scanner.bring(ranges)))
       throw new ScriptoriumError('UNREACHABLE', 'this scribe does not know yet that the data is committed; try again');
   }
 }

@@ -35,7 +35,7 @@ import type { Access } from '../../../net/security.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
-import { BLOB_BLOCK_BYTES, type BlobId, type Piece } from '../../../wire/blob.ts';
+import type { BlobId, Piece } from '../../../wire/blob.ts';
 import type { ListedObject } from '../../../wire/blob-protocol.ts';
 import { WrongHash } from '../../../wire/checked-blocks.ts';
 import {
@@ -164,7 +164,7 @@ export class BlobRepair {
     const { files, dataBlobs } = this.#store;
     const copy = files.find(id);
     if (!dataBlobs.wants(id)) return false;
-    return copy === undefined || (!copy.isDamaged && (!copy.isWhole || copy.blocks * BLOB_BLOCK_BYTES < size));
+    return copy === undefined || (!copy.isDamaged && (!copy.isWhole || copy.bytes < size));
   }
 
   /**
@@ -406,14 +406,14 @@ export class BlobRepair {
    */
   async #fetchDataBlob({ id, size, sources }: FoundDataBlob, shared: Semaphore, isMissing: boolean): Promise<void> {
     const { files, keeper, options } = this.#store;
-    const { blocks = 0, isDamaged = false } = files.find(id) ?? {};
-    const bytes = Math.max(size, blocks * BLOB_BLOCK_BYTES);
+    const { bytes: heldBytes = 0, isDamaged = false } = files.find(id) ?? {};
+    const bytes = Math.max(size, heldBytes);
     if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of data blob ${id} is truncated`);
     let isWhole = true;
     const onLost = isDamaged ? undefined : () => (isWhole = false);
     const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost, shared });
     const isUrgent = (): boolean => isMissing || options.isJoining();
-    await keeper.store({ kind: 'dataBlob', id, size: bytes }, this.#fetched(pieces, isUrgent));
+    await keeper.store({ kind: 'dataBlob', id, size: bytes, isExact: true }, this.#fetched(pieces, isUrgent));
     if (!isWhole) await files.verify(id); // reading the lost blocks marks the new copy as damaged
     if (!isDamaged) return;
     this.repaired.dataBlobs++;

@@ -45,7 +45,7 @@ export interface BlobStoreOptions
   extends RepairOptions,
     Omit<DataBlobRetentionOptions, 'files' | 'checkMember'>,
     Omit<KeeperOptions, 'checkMember'>,
-    Pick<ScannerOptions, 'entries' | 'isDurable'> {
+    Pick<ScannerOptions, 'entries' | 'isDurable' | 'refreshDurableTail'> {
   readonly holds: Holds;
   /** The read server of the disk; null if the addon serves none of this scribe's links. */
   readonly readServer: ReadServer | null;
@@ -193,7 +193,7 @@ export class BlobStore {
       const victims = await this.keeper.nextToRewrite();
       if (victims.length === 0 || repair.rounds.signal.aborted) return;
       for (const id of victims) {
-        const pieces = () => repair.rounds.throttled(files.pieces(id), () => this.dataBlobs.isFull);
+        const pieces = (bytes: number) => repair.rounds.throttled(files.pieces(id, bytes), () => this.dataBlobs.isFull);
         if (!(await this.keeper.rewrite(id, pieces))) return;
       }
     }

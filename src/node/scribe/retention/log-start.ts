@@ -27,7 +27,6 @@ import type { Index } from '../../../core/types.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { ObjectStore, VerifiedSnapshot } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
-import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 import type { BlobStore } from '../blobs/store.ts';
 import type { DiskSpace, ShardBudget } from '../disk-budget.ts';
 import type { ScribeDriver } from '../driver.ts';
@@ -431,9 +430,7 @@ export class LogStart {
   /** The bytes of out-of-line values that do not count towards the next snapshot; see MAX_COUNTED_BYTES. */
   get #uncountedBytes(): number {
     const { files, newest } = this.#parts.store;
-    return files.kept
-      .runsAfter(newest?.id.index ?? 0)
-      .reduce((sum, { blocks }) => sum + Math.max(0, blocks * BLOB_BLOCK_BYTES - MAX_COUNTED_BYTES), 0);
+    return files.kept.bytesAfter(newest?.id.index ?? 0, MAX_COUNTED_BYTES);
   }
 
   get #chosenIndex(): Index {

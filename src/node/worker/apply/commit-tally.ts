@@ -16,7 +16,7 @@ const REMEMBERED_DATA_BLOBS = 64;
 export class CommitTally {
   /** Size of all committed batches. It includes the out-of-line values that a learner is not sent. */
   bytes = 0;
-  /** Size of the committed batches of commands. */
+  /** Size of the committed batches of commands, without their bodies. */
   commandBytes = 0;
   /** Bytes that a rebuild of the state would read: all batches except out-of-line values. */
   replayBytes = 0;
@@ -47,19 +47,19 @@ export class CommitTally {
 
   count(batch: Batch): void {
     assert(batch.firstIndex > this.lastChange, 'committed batches are counted in log order');
-    const { kind, bytes } = batch;
-    this.bytes += bytes.length;
-    if (kind === 'outOfLineValue' && isStub(batch)) this.bytes += batch.place!.length;
-    if (batch.place === undefined) this.replayBytes += bytes.length;
-    if (kind === 'command') this.commandBytes += bytes.length;
+    const { kind, bytes, place } = batch;
+    const headBytes = (batch.stub ?? batch).bytes.length;
+    this.bytes += bytes.length + (isStub(batch) ? place!.length : 0);
+    if (kind !== 'outOfLineValue') this.replayBytes += headBytes;
+    if (kind === 'command') this.commandBytes += headBytes;
     // Configurations and synthetic batches do not count as a change of the state, except for a mark (the synthetic
     // entry at which workers hash their state). All other batches count, even a no-op: it closes the open data blob.
     if ((kind !== 'synthetic' && kind !== 'configuration') || batch.note?.kind === 'mark')
       this.lastChange = lastIndex(batch);
-    if (kind === 'outOfLineValue' || kind === 'noop') this.#openDataBlob = batch.place?.dataBlob ?? 0;
-    if (kind === 'outOfLineValue' && this.#openDataBlob !== 0) {
-      this.lastOutOfLineEntry = { index: batch.firstIndex, term: batch.term };
-      this.#dataBlobEnds.set(this.#openDataBlob, batch.firstIndex);
+    if (place !== undefined || kind === 'noop') this.#openDataBlob = place?.dataBlob ?? 0;
+    if (place !== undefined && this.#openDataBlob !== 0) {
+      this.lastOutOfLineEntry = { index: lastIndex(batch), term: batch.term };
+      this.#dataBlobEnds.set(this.#openDataBlob, lastIndex(batch));
       if (this.#dataBlobEnds.size > REMEMBERED_DATA_BLOBS)
         this.#dataBlobEnds.delete(this.#dataBlobEnds.keys().next().value!);
     }

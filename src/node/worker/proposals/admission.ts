@@ -150,10 +150,7 @@ function copyOf(proposal: Proposal): Proposal {
     count,
     bytes: section.length,
     evenIfFull: proposal.evenIfFull,
-    outOfLineValue: outOfLineValue && {
-      length: outOfLineValue.length,
-      pieces: outOfLineValue.pieces.map((piece) => Buffer.from(piece)),
-    },
+    outOfLineValue: outOfLineValue && Buffer.from(outOfLineValue),
     timeoutMillis: 0,
     write: (target) => target.appendSection(section, count),
     settle: (settlement) => proposal.settle(settlement),

@@ -2,8 +2,8 @@
  * Assigns each out-of-line value its place in a data blob, on the leader. Values are placed one after another in the
  * open data blob. That blob is closed when it is large or old enough, or when the worker stops leading.
  *
- * The values of a batch of commands are logged before the batch itself. The data blob is never closed in between, so a
- * command never refers to a data blob that is already closed.
+ * The pieces of large values are logged before the batch of their commands. The data blob is never closed in between, so
+ * a command never refers to a data blob that is already closed.
  */
 import { assert } from '../../../core/assert.ts';
 import type { DataBlobRange, Index } from '../../../core/types.ts';
@@ -23,13 +23,13 @@ export interface DataBlobLimits {
 export class OpenDataBlob {
   /** When the open data blob is due to be closed, on the leader's monotonic clock; infinite if none is open. */
   closesAt = Number.POSITIVE_INFINITY;
-  /** Id of the open data blob, which is the log index of its first value; 0 if none is open. */
+  /** Id of the open data blob, which is the first index of the batch with its first value; 0 if none is open. */
   #id = 0;
   #bytes = 0;
 
   /**
    * Opens a new data blob, unless the open one is within its limits. Call this before the first out-of-line value of
-   * each batch of commands. `index` is the log index that this value gets.
+   * each batch of commands. `index` is the first index of the batch that carries this value.
    */
   begin(index: Index, now: number, { dataBlobBytes, dataBlobMillis }: DataBlobLimits): void {
     assert(index > 0, 'the id of a data blob is never 0, which stands for no data blob');

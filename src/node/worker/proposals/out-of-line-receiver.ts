@@ -1,5 +1,6 @@
 /**
- * Collects and checks the pieces of an out-of-line value that a client sends. Each link has its own receiver.
+ * Collects and checks the pieces of an out-of-line value that a client sends, because the value is large or the client
+ * speaks protocol 20. Each link has its own receiver.
  *
  * The number of pieces in memory is limited across all links. If the limit is exceeded, one unfinished value is
  * dropped, and its proposal fails with OVERLOADED.
@@ -8,7 +9,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
 import { MAX_OUT_OF_LINE_BYTES } from '../../../core/limits.ts';
-import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../../wire/batch/bulk.ts';
+import { OUT_OF_LINE_PIECE_BYTES } from '../../../wire/batch/bulk.ts';
 import { blocksIn, checked, pieceIn } from '../../../wire/blob.ts';
 import { badFrame } from '../../../wire/byte-reader.ts';
 
@@ -36,11 +37,11 @@ export class OutOfLineReceiver {
   add(piece: Uint8Array): void {
     if (++this.#count * OUT_OF_LINE_PIECE_BYTES >= MAX_OUT_OF_LINE_BYTES)
       throw badFrame('an out-of-line value exceeds the size limit');
-    check(piece, OUT_OF_LINE_PIECE_BYTES);
+    const data = dataIn(piece, OUT_OF_LINE_PIECE_BYTES);
     const now = systemClock.now();
     if (this.#count === 1) receiving.set(this, now);
     if (!receiving.has(this)) return;
-    this.#pieces.push(Buffer.from(piece));
+    this.#pieces.push(Buffer.from(data));
     if (++heldPieces <= MAX_HELD_PIECES) return;
     const [oldest, since] = receiving.entries().next().value!;
     (now - since > SLOW_MILLIS ? oldest : [...receiving.keys()].at(-1)!).release();
@@ -50,15 +51,17 @@ export class OutOfLineReceiver {
    * Adds the last piece. Returns the whole value, or an OVERLOADED error if the value was dropped. Throws BAD_FRAME if
    * the piece is damaged or does not match `length`.
    */
-  finish(length: number, last: Uint8Array): OutOfLineValue | ScriptoriumError {
-    const pieces = [...this.#pieces, last];
+  finish(length: number, last: Uint8Array): Uint8Array | ScriptoriumError {
+    const pieces = this.#pieces;
     const count = this.#count;
     this.release();
     this.#count = 0;
-    check(last, length - count * OUT_OF_LINE_PIECE_BYTES);
-    return pieces.length > count
-      ? { length, pieces }
-      : new ScriptoriumError('OVERLOADED', 'too many large out-of-line values are arriving concurrently; retry later');
+    const data = dataIn(last, length - count * OUT_OF_LINE_PIECE_BYTES);
+    if (pieces.length === count) return count === 0 ? data : Buffer.concat([...pieces, data]);
+    return new ScriptoriumError(
+      'OVERLOADED',
+      'too many large out-of-line values are arriving concurrently; retry later',
+    );
   }
 
   release(): void {
@@ -69,10 +72,11 @@ export class OutOfLineReceiver {
   }
 }
 
-function check(piece: Uint8Array, length: number): void {
+/** Checks a piece, and returns a view of the `length` bytes of the value in it. */
+function dataIn(piece: Uint8Array, length: number): Uint8Array {
   try {
     if (length > OUT_OF_LINE_PIECE_BYTES) throw new Error('a piece is missing');
-    checked(pieceIn(piece, blocksIn(length)), 'it');
+    return checked(pieceIn(piece, blocksIn(length)), 'it').data.subarray(0, length);
   } catch (error) {
     throw badFrame(`a damaged out-of-line value: ${(error as Error).message}`);
   }

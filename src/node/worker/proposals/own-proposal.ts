@@ -3,7 +3,6 @@
  * refused and retried, the same object is used again.
  */
 
-import type { OutOfLineValue } from '../../../wire/batch/bulk.ts';
 import type { EntryWriter } from '../../../wire/batch/entries.ts';
 import type { Call } from '../../client/calls.ts';
 import type { EncodedCommands } from '../../client/encoded-commands.ts';
@@ -34,7 +33,7 @@ export class OwnProposal implements Proposal {
     return this.commands.bytes;
   }
 
-  get outOfLineValue(): OutOfLineValue | undefined {
+  get outOfLineValue(): Uint8Array | undefined {
     return this.commands.outOfLineValue;
   }
 

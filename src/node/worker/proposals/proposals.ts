@@ -7,8 +7,9 @@
  * If an uncommitted batch is truncated from this worker's log, it is called "displaced". A later leader may still
  * commit it.
  *
- * Out-of-line values are logged before their commands. They are split into pieces, and each piece is one bulk batch: a
- * batch whose content only the scribes need.
+ * The out-of-line values of a batch's commands form its body, which only the scribes get. A value that is too large for
+ * that is split into pieces, and each piece is logged before the commands as one bulk batch. So is every value while
+ * the cluster is being upgraded from a release without bodies.
  *
  * Every proposal gets exactly one result. A proposal is reported as *not executed* only if it was never appended, or if
  * another entry was committed in its place.
@@ -16,7 +17,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
-import { type Batch, type DataBlobRange, type Index, lastIndex } from '../../../core/types.ts';
+import { type Batch, type DataBlobRange, type Index, isBulk, lastIndex } from '../../../core/types.ts';
 import {
   BATCH_HEADROOM_BYTES,
   type BatchPlace,
@@ -24,13 +25,14 @@ import {
   encodeBatchInPlace,
   encodeBulkInPlace,
 } from '../../../wire/batch/batch.ts';
-import type { OutOfLineValue } from '../../../wire/batch/bulk.ts';
+import { OUT_OF_LINE_PIECE_BYTES } from '../../../wire/batch/bulk.ts';
 import { EntryWriter, PLACE_BYTES } from '../../../wire/batch/entries.ts';
-import { blocksIn, pieceIn, sizeOf, toggleSalt } from '../../../wire/blob.ts';
+import { encodePieces, pieceIn, toggleSaltOfParts } from '../../../wire/blob.ts';
 import { emptyResults, splitResults } from '../../../wire/results.ts';
 import type { Answering } from '../built-in-service.ts';
 import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
+import { BodyWriter } from './body-writer.ts';
 import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
 
 /**
@@ -43,8 +45,8 @@ const MAX_SMALL_BATCHES = 8;
 const SYNTHETIC_SHARE = 1 / 2;
 
 /**
- * A batch accepts no more commands once their out-of-line values total this size. All the values are logged before the
- * batch, so each additional value delays every command in the batch.
+ * A batch accepts no more commands once the pieces of their out-of-line values total this size. All pieces are logged
+ * before the batch, so each additional value delays every command in the batch.
  */
 const ENOUGH_OUT_OF_LINE_BYTES = 1024 * 1024;
 
@@ -64,7 +66,7 @@ export interface Proposal {
   /** True for synthetic load, such as a benchmark's entries, which no state machine sees. */
   readonly isSynthetic?: boolean;
   /** Requires a `count` of 1. The value's memory is valid only during the call that submits the proposal. */
-  readonly outOfLineValue?: OutOfLineValue | undefined;
+  readonly outOfLineValue?: Uint8Array | undefined;
   /** True once its caller has given up. */
   readonly isWithdrawn?: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
@@ -116,6 +118,8 @@ interface Forming {
   /** The pieces of out-of-line values that must still be logged before this batch. */
   readonly pieces: Bulk[];
   outOfLineBytes: number;
+  /** The out-of-line values that travel in the batch itself; null if there are none. */
+  body: BodyWriter | null;
   /** True once the first of `pieces` is in the log. The batch then accepts no more proposals. */
   isBegun: boolean;
   readonly isSynthetic: boolean;
@@ -130,6 +134,7 @@ interface Forming {
 interface InFlight {
   readonly batch: Batch;
   readonly buffer: BatchBuffer | undefined;
+  readonly bodyBuffer: BatchBuffer | undefined;
   readonly proposals: readonly Proposal[];
   readonly queuedAt: number;
   readonly encodedAt: number;
@@ -139,6 +144,8 @@ interface InFlight {
 export class Proposals {
   /** When to close a data blob. The service that accepts out-of-line values sets these limits. */
   dataBlobLimits: DataBlobLimits = { dataBlobBytes: 0, dataBlobMillis: 0 };
+  /** Where a value in a body takes its batch's time (see `OutOfLinePolicy`). Null while batches must have no body. */
+  bodyTimeOffset: number | null = null;
   /** Called with each applied batch of commands, before its proposals get their results. */
   beforeAnswers: ((batch: Answering) => void) | null = null;
   readonly #dataBlob = new OpenDataBlob();
@@ -156,6 +163,7 @@ export class Proposals {
   #lastBytes = 0;
   /** Size of the last batch. The buffer of the next batch starts with this size, so that it seldom has to grow. */
   #typicalBytes = 0;
+  #typicalBodyBytes = 0;
   /** Batches that this worker has appended, but that are not known to be committed yet, sorted by log index. */
   #uncommitted: InFlight[] = [];
   /** Batches that were truncated from this worker's log. Another leader may still commit them. */
@@ -202,9 +210,7 @@ export class Proposals {
     const first = this.#forming[0];
     if (first === undefined) return 'none';
     if (first.isBegun || first.outOfLineBytes >= ENOUGH_OUT_OF_LINE_BYTES / 2) return 'full';
-    return this.#forming.length > 1 || first.writer.byteLength + this.#lastBytes > this.#size.limitBytes
-      ? 'full'
-      : 'some';
+    return this.#forming.length > 1 || sizeOf(first) + this.#lastBytes > this.#size.limitBytes ? 'full' : 'some';
   }
 
   /**
@@ -222,9 +228,11 @@ export class Proposals {
     const { outOfLineValue, isSynthetic = false } = proposal;
     assert(outOfLineValue === undefined || proposal.count === 1, 'an out-of-line value belongs to exactly one entry');
     assert(outOfLineValue === undefined || !isSynthetic, 'synthetic load has no out-of-line value');
-    const bytes = proposal.bytes + (outOfLineValue === undefined ? 0 : PLACE_BYTES);
+    const valueBytes = outOfLineValue?.length ?? 0;
+    const bodyBytes = this.bodyTimeOffset !== null && valueBytes <= OUT_OF_LINE_PIECE_BYTES ? valueBytes : 0;
+    const bytes = proposal.bytes + (outOfLineValue === undefined ? 0 : PLACE_BYTES) + bodyBytes;
     const bound = this.#limits.maxQueuedBytes * (isSynthetic ? SYNTHETIC_SHARE : 1);
-    if (this.#queuedBytes + bytes + (outOfLineValue?.length ?? 0) > bound) {
+    if (this.#queuedBytes + bytes + valueBytes - bodyBytes > bound) {
       const queued = `${this.#queuedBytes} bytes are queued, and the limit is ${bound}; slow down and retry`;
       this.#outcomes.fail(proposal, new ScriptoriumError('OVERLOADED', queued));
       return;
@@ -232,12 +240,13 @@ export class Proposals {
     let end = this.#forming.length;
     while (!isSynthetic && end > 0 && (this.#forming[end - 1] as Forming).isSynthetic) end--;
     let forming = end === 0 ? undefined : this.#forming[end - 1];
-    const fits = forming?.isSynthetic === isSynthetic && forming.writer.byteLength + bytes <= this.#size.limitBytes;
+    const fits = forming?.isSynthetic === isSynthetic && sizeOf(forming) + bytes <= this.#size.limitBytes;
     if (forming === undefined || !fits || forming.isBegun || forming.outOfLineBytes >= ENOUGH_OUT_OF_LINE_BYTES) {
       const buffer = this.#memory?.forBatch();
       forming = {
         pieces: [],
         outOfLineBytes: 0,
+        body: null,
         isBegun: false,
         isSynthetic,
         writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES, buffer?.allocate),
@@ -252,37 +261,46 @@ export class Proposals {
     proposal.write(forming.writer);
     // Results and indexes are later divided among the proposals by their counts.
     assert(forming.writer.count === countBefore + proposal.count, 'a proposal writes as many entries as it declares');
-    if (outOfLineValue !== undefined) this.#addOutOfLineValue(forming, outOfLineValue, forming.writer.addPlace(offset));
+    if (bodyBytes > 0) this.#bodyOf(forming, bodyBytes).add(outOfLineValue!, forming.writer.addPlace(offset));
+    else if (outOfLineValue !== undefined) this.#addPieces(forming, outOfLineValue, forming.writer.addPlace(offset));
     forming.proposals.push(proposal);
-    this.#queuedBytes += forming.writer.byteLength - offset; // `seal` subtracts the bytes that were written
+    this.#queuedBytes += forming.writer.byteLength - offset + bodyBytes; // `seal` subtracts the bytes that were written
     this.#lastBytes = bytes;
   }
 
-  #addOutOfLineValue(
-    forming: Forming,
-    { length, pieces }: OutOfLineValue,
-    fillIn: (place: DataBlobRange) => void,
-  ): void {
-    const copies = pieces.map((piece) => this.#copy(piece));
-    copies[0]!.placed = (place) => fillIn({ ...place, length });
-    forming.pieces.push(...copies);
-    forming.outOfLineBytes += sizeOf(pieces);
-    this.#queuedBytes += sizeOf(pieces);
+  #bodyOf(forming: Forming, valueBytes: number): BodyWriter {
+    forming.body ??= new BodyWriter(
+      this.#memory?.forBatch(),
+      this.bodyTimeOffset!,
+      2 * Math.max(this.#typicalBytes, forming.writer.byteLength),
+      Math.max(this.#typicalBodyBytes, valueBytes),
+    );
+    return forming.body;
   }
 
-  #copy(bytes: Uint8Array): Bulk {
+  #addPieces(forming: Forming, value: Uint8Array, fillIn: (place: DataBlobRange) => void): void {
+    const { pieces } = forming;
+    const { length } = value;
+    const first = pieces.length;
+    const allocate = (bytes: number): Uint8Array => pieces[pieces.push(this.#newBulk(bytes)) - 1]!.content;
+    for (const piece of encodePieces([value], OUT_OF_LINE_PIECE_BYTES, allocate)) {
+      forming.outOfLineBytes += piece.length;
+      this.#queuedBytes += piece.length;
+    }
+    pieces[first]!.placed = (place) => fillIn({ ...place, length });
+  }
+
+  #newBulk(bytes: number): Bulk {
     const buffer = this.#memory?.forBatch();
-    const end = BULK_HEADROOM_BYTES + bytes.length;
-    const content = (buffer?.allocate ?? Buffer.allocUnsafe)(end).subarray(BULK_HEADROOM_BYTES, end);
-    content.set(bytes);
-    return { content, buffer };
+    const end = BULK_HEADROOM_BYTES + bytes;
+    return { content: (buffer?.allocate ?? Buffer.allocUnsafe)(end).subarray(BULK_HEADROOM_BYTES, end), buffer };
   }
 
   /** Returns an empty bulk batch that closes the open data blob. The caller must append it. */
   sealDataBlob(at: BatchPlace, now: number): Batch {
     assert(this.#forming[0]?.isBegun !== true, 'a data blob stays open until the commands that refer to it are logged');
     this.#dataBlob.close();
-    return this.#sealBulk(at, { dataBlob: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
+    return this.#sealBulk(at, { dataBlob: 0, offset: 0, length: 0 }, this.#newBulk(0), now);
   }
 
   /**
@@ -295,7 +313,7 @@ export class Proposals {
     const bulk = forming.pieces.shift()!;
     const { data, sums } = pieceIn(bulk.content);
     const place = this.#dataBlob.take(data.length);
-    toggleSalt(sums, place.dataBlob, blocksIn(place.offset));
+    toggleSaltOfParts(sums, place);
     bulk.placed?.(place);
     this.#queuedBytes -= bulk.content.length;
     return this.#sealBulk(at, place, bulk, now);
@@ -303,7 +321,15 @@ export class Proposals {
 
   #sealBulk(at: BatchPlace, place: DataBlobRange, { content, buffer }: Bulk, now: number): Batch {
     const batch = encodeBulkInPlace(at, place, content);
-    this.#uncommitted.push({ batch, buffer, proposals: [], queuedAt: now, encodedAt: now, committedAt: now });
+    this.#uncommitted.push({
+      batch,
+      buffer,
+      bodyBuffer: undefined,
+      proposals: [],
+      queuedAt: now,
+      encodedAt: now,
+      committedAt: now,
+    });
     return batch;
   }
 
@@ -327,16 +353,17 @@ export class Proposals {
     if (first.pieces.length > 0)
       return { batch: this.#sealPiece(first, { term, firstIndex, timestampMillis }, now), queuedSince: first.since };
     assert(first.outOfLineBytes === 0 || first.isBegun, 'out-of-line values are logged before their commands');
-    const { isSynthetic, writer, buffer, proposals, since } = this.#forming.shift() as Forming;
+    const { isSynthetic, isBegun, writer, body, buffer, proposals, since } = this.#forming.shift() as Forming;
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
-    this.#queuedBytes -= writer.byteLength;
-    const batch = encodeBatchInPlace(writer, {
-      kind: isSynthetic ? 'synthetic' : 'command',
-      term,
-      firstIndex,
-      timestampMillis,
-    });
-    this.#uncommitted.push({ batch, buffer, proposals, queuedAt: since, encodedAt: now, committedAt: now });
+    this.#queuedBytes -= sizeOf(first);
+    const at = { kind: isSynthetic ? 'synthetic' : 'command', term, firstIndex, timestampMillis } as const;
+    if (body !== null) {
+      this.#typicalBodyBytes = Math.min(body.byteLength, this.#size.limitBytes);
+      if (!isBegun) this.#dataBlob.begin(firstIndex, now, this.dataBlobLimits);
+    }
+    const batch = body?.finish(writer, at, this.#dataBlob.take(body.byteLength)) ?? encodeBatchInPlace(writer, at);
+    const bodyBuffer = body?.buffer;
+    this.#uncommitted.push({ batch, buffer, bodyBuffer, proposals, queuedAt: since, encodedAt: now, committedAt: now });
     this.#size.loaded(this.#queuedBytes + bytesOf(this.#uncommitted) + bytesOf(this.#committed));
     return { batch, queuedSince: since };
   }
@@ -383,7 +410,7 @@ export class Proposals {
 
   /** True if `batch` is committed, and proposals wait for its results. */
   awaits(batch: Batch): boolean {
-    if (batch.place !== undefined) return false;
+    if (isBulk(batch.kind)) return false;
     for (const entry of this.#committed)
       if (entry.batch.firstIndex >= batch.firstIndex) return isSame(entry.batch, batch);
     return false;
@@ -400,8 +427,9 @@ export class Proposals {
     if (results === null) return null;
     this.#committed.shift();
     entry.buffer?.applied(lastIndex(batch));
+    entry.bodyBuffer?.applied(lastIndex(batch));
     if (entry.proposals.length === 0) return entry.committedAt;
-    if (batch.place === undefined) this.#size.applied(batch.bytes.length, results.length);
+    this.#size.applied(batch.bytes.length, results.length);
     let firstIndex = batch.firstIndex;
     const { queuedAt, encodedAt: sentAt, committedAt } = entry;
     const { count } = batch;
@@ -467,6 +495,7 @@ function hasIndexIn(indexes: readonly Index[], first: Index, count: number): boo
   return false;
 }
 
+const sizeOf = ({ writer, body }: Forming): number => writer.byteLength + (body?.byteLength ?? 0);
 const bytesOf = (all: readonly InFlight[]): number => all.reduce((bytes, { batch }) => bytes + batch.bytes.length, 0);
 
 /** Compares index and term, not objects: a batch that was read back from a scribe is a new object. */

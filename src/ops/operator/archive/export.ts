@@ -7,7 +7,7 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import type { ArchiveSetting, Configuration } from '../../../core/types.ts';
-import { readBlob } from '../../../net/rpc/blobs.ts';
+import { readDataBlob } from '../../../net/rpc/blobs.ts';
 import type { FoundDataBlob } from '../../../net/rpc/data-blobs.ts';
 import { withHeldHistory } from '../../../net/rpc/log-reader.ts';
 import { answersForAbsence, readBundles, storageOf } from '../../../net/rpc/objects.ts';
@@ -84,7 +84,7 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
         let dataBlobBytes = 0;
         let done = 0;
         for (const [id, found] of dataBlobs) {
-          const parts = await readDataBlob(id, found, archive, contacts, configuration).catch(
+          const parts = await readForBackup(id, found, archive, contacts, configuration).catch(
             async (cause: unknown) => {
               // A scribe that runs out of space ends the hold, also in the middle of an export.
               throw (await dataBlobsAt(snapshot.id.index).catch(() => {})) === null ? holdHasEnded({ cause }) : cause;
@@ -171,7 +171,7 @@ function holdHasEnded(options?: { readonly cause: unknown }): ScriptoriumError {
  * leader holds the archive's writer lock. Otherwise a clone of this cluster may be writing to the archive, and may have
  * stored a different data blob under the same id.
  */
-async function readDataBlob(
+async function readForBackup(
   id: number,
   found: FoundDataBlob | null,
   archive: Archive | undefined,
@@ -184,9 +184,7 @@ async function readDataBlob(
         'RANGE_GONE',
         `no scribe that answers has data blob ${id}; a backup would lack its records`,
       );
-    const parts: Uint8Array[] = [];
-    for await (const { data } of readBlob(found.sources, id, found.size)) parts.push(Buffer.from(data));
-    return parts;
+    return await readDataBlob(found.sources, id, found.size);
   };
   if (archive === undefined) return await fromScribes();
   const fromArchive = async (): Promise<Uint8Array[]> => [await archive.getDataBlob(id)];

@@ -36,7 +36,7 @@ import {
 } from '../../../core/types.ts';
 import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
 import { freeBytes } from '../../../storage/device.ts';
-import { encodeConfigurationBatch, encodeSkipBatch, STUB_BYTES } from '../../../wire/batch/batch.ts';
+import { contentOf, encodeConfigurationBatch, encodeSkipBatch } from '../../../wire/batch/batch.ts';
 import { piecesOf, sizeOf } from '../../../wire/blob.ts';
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { Archive } from '../../archive/archive.ts';
@@ -521,13 +521,14 @@ class RestoreAttempt {
    * data blob as cold. Copying the old archive's data blobs is not enough, because the newest values may be only in the
    * log.
    */
-  async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
-    if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
+  async #gatherOutOfLineValue(batch: Batch): Promise<void> {
+    const { place } = batch;
+    if (place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
     // The restored log may lack the first values of this data blob. Pad with zeros, so that later values keep their
     // offsets. If the missing values are needed, `#putOpenDataBlob` discards the padded blob.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
-    this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
+    this.#open.parts.push(Buffer.from(contentOf(batch)));
   }
 
   async #putOpenDataBlob(): Promise<void> {

@@ -6,18 +6,17 @@
 import { resolve } from 'node:path';
 import { addon } from '../../../base/addon/addon.ts';
 import { lastIndex } from '../../../core/types.ts';
-import type { Run } from '../../../storage/blobs/kept-segments.ts';
+import type { LoggedRange } from '../../../storage/blobs/runs.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import { translateErrorsAsync } from '../../../storage/journal-errors.ts';
 import { decodeBatches } from '../../../wire/batch/batch.ts';
-import { blocksIn } from '../../../wire/blob.ts';
 
 const READ_BYTES = 4 * 1024 * 1024;
 const ATTEMPTS = 5;
 
 export interface LoggedBlobs {
   /** The parts of data blobs that lie in the log. Their places on the disk are left out, so they cannot be read. */
-  readonly runs: readonly Run[];
+  readonly ranges: readonly LoggedRange[];
   /** The highest id of a cold data blob that a configuration in the log names, or 0. */
   readonly coldThrough: number;
 }
@@ -40,19 +39,17 @@ function readOnce(directory: string, scribeId: string, shard: number): Promise<L
   const view = new (addon().NativeView)();
   const read = async (): Promise<LoggedBlobs> => {
     const log = (await view.open(resolve(directory), scribeId)).sublogs.find(({ sublog }) => sublog === shard);
-    const runs: Run[] = [];
+    const ranges: LoggedRange[] = [];
     let coldThrough = 0;
     for (let next = (log?.logStart.index ?? 0) + 1; next <= (log?.tail.index ?? 0); )
       for (const batch of decodeBatches(await view.read(shard, next, READ_BYTES, undefined, true))) {
-        const { kind, place, configuration, firstIndex: index } = batch;
+        const { place, configuration } = batch;
         coldThrough = Math.max(coldThrough, configuration?.coldThrough ?? 0);
-        if (kind === 'outOfLineValue' && place !== undefined && place.length > 0) {
-          const blocks = { block: blocksIn(place.offset), blocks: blocksIn(place.length) };
-          runs.push({ dataBlob: place.dataBlob, ...blocks, index, segment: 0, position: 0 });
-        }
+        if (place !== undefined && place.length > 0)
+          ranges.push({ ...place, index: lastIndex(batch), segment: 0, position: 0 });
         next = lastIndex(batch) + 1;
       }
-    return { runs, coldThrough };
+    return { ranges, coldThrough };
   };
   return translateErrorsAsync(read).finally(() => view.close());
 }

@@ -102,7 +102,8 @@ export class NewScribes {
   }
 
   async storeDataBlob(dataBlob: DataBlobSource): Promise<void> {
-    for (const journal of this.#journals) await (await journal.objects()).files.store(dataBlob.id, dataBlob.pieces());
+    for (const journal of this.#journals)
+      await (await journal.objects()).files.store(dataBlob.id, dataBlob.pieces(), dataBlob.size);
   }
 
   async append(batches: Iterable<Batch>): Promise<void> {

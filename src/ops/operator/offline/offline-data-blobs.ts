@@ -102,10 +102,10 @@ async function absentDataBlobs(
   if (suspects.size === 0) return { missing: [], archived: 0 };
   const logged = await readLog();
   if (logged === null) return { missing: [], archived: 0 }; // the check of the journal reports that fault
-  const { runs, coldThrough } = logged;
+  const { ranges, coldThrough } = logged;
   // A running scribe saves the places of values before it drops their entries. So the folder is read after the log.
   const store = await open();
-  for (const run of runs) store.files.addRun(run);
+  for (const range of ranges) store.files.addRange(range);
   const marks = store.verified.map(({ snapshot }) => snapshot.configuration.configuration.coldThrough ?? 0);
   const absent = incompleteIn(store).filter((id) => suspects.has(id));
   const missing = absent.filter((id) => id > Math.max(coldThrough, ...marks));
@@ -116,7 +116,7 @@ async function absentDataBlobs(
 function hasStayed(id: BlobId, earlier: BlobFiles, later: BlobFiles): boolean {
   const [was, is] = [earlier.find(id)!, later.find(id)];
   const segments = new Set(is?.runs.map(({ segment }) => segment));
-  return is?.ownBlocks === was.ownBlocks && was.runs.every(({ segment }) => segments.has(segment));
+  return is?.ownBytes === was.ownBytes && was.runs.every(({ segment }) => segments.has(segment));
 }
 
 async function damagedAmong(files: BlobFiles, ids: readonly BlobId[]): Promise<BlobId[]> {

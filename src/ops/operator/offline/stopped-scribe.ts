@@ -4,11 +4,12 @@
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
+import { MAX_INTEGER } from '../../../core/limits.ts';
 import type { EntryId } from '../../../core/types.ts';
 import { type BlobSource, ownDisk } from '../../../net/rpc/blobs.ts';
 import { chunksOn, loadIndex } from '../../../net/rpc/chunks.ts';
 import { blocksOf } from '../../../net/rpc/objects.ts';
-import { bulkAt } from '../../../node/scribe/blobs/bulk-scanner.ts';
+import { bodyAt, readRangeAt } from '../../../node/scribe/blobs/bulk-scanner.ts';
 import { JournalStore } from '../../../node/scribe/log-store.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore, StoredObject } from '../../../storage/blobs/object-store.ts';
@@ -99,11 +100,9 @@ export class StoppedScribe {
       return holds(own, shared) ? shared.index : 0;
     };
     const end = Math.min(through, Math.max(...known.map(lastShared)));
-    const after = (index: number) => entries.findBulk(index + 1, end)?.index;
-    for (let index = after(0); index !== undefined; index = after(index)) {
-      const bulk = await bulkAt(entries, index);
-      if (typeof bulk === 'string' || bulk.kind !== 'outOfLineValue' || bulk.run.blocks === 0) continue;
-      files.addRun(bulk.run);
+    for (const location of entries.findBulk(1, end, MAX_INTEGER)) {
+      const range = bodyAt(location) ?? (await readRangeAt(entries, location.lastIndex));
+      if (typeof range !== 'string' && range.length > 0) files.addRange(range);
     }
     return files;
   }

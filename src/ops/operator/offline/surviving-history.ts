@@ -132,12 +132,12 @@ export class SurvivingHistory {
 
   #advance(batches: readonly Batch[]): readonly Batch[] {
     for (const batch of batches) {
-      const { term, configuration, kind, place } = batch;
+      const { term, configuration, place } = batch;
       this.last = { index: lastIndex(batch), term };
       this.millis = batch.timestampMillis;
       this.#termEnds.set(term, this.last.index);
       if (configuration !== undefined) this.configuration = { id: firstOf(batch), configuration };
-      if (kind === 'outOfLineValue' && place?.offset === 0) this.#loggedDataBlobs.add(place.dataBlob);
+      if (place?.offset === 0) this.#loggedDataBlobs.add(place.dataBlob);
     }
     return batches;
   }

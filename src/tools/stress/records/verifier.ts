@@ -11,7 +11,6 @@ import type { NamedLog } from '../../../apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { MAX_LIMIT } from '../../../apps/logs/client/position.ts';
 import { decodeReadTokenPage } from '../../../apps/logs/format/flushed-page.ts';
-import { MIN_OUT_OF_LINE_BYTES } from '../../../apps/logs/format/out-of-line.ts';
 import { decodePageHead, encodeRead } from '../../../apps/logs/format/queries.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../../apps/logs/format/records.ts';
 import type { Extent } from '../../../apps/logs/format/tiers.ts';
@@ -49,7 +48,7 @@ export class Verifier {
   readonly followed: Cursor = { index: 1 };
   /** The earlier records have had all their checks, and may be trimmed. */
   readonly retired: Cursor = { index: 1 };
-  /** How many large records had been moved by compaction when they had their last check, at least. */
+  /** How many records had been moved by compaction when they had their last check, at least. */
   compactedRecords = 0;
   /** Rises whenever the check that is furthest behind gets on. It tells a slow verifier from one that is stuck. */
   progress = 0;
@@ -60,6 +59,8 @@ export class Verifier {
   readonly #copies: Copies;
   readonly #keptRecords: number;
   #trimmedEnd = 1;
+  /** Where the records of a long-lived log lay at their first check, until they have had their last. */
+  readonly #firstPlaces: { readonly dataBlob: number; end: number }[] = [];
   #missing: { readonly dataBlob: number; readonly sinceMillis: number } | null = null;
 
   constructor(expected: ExpectedLog, { isLong, keptBytes }: Lifetime, service: LogService, copies: Copies) {
@@ -168,20 +169,29 @@ export class Verifier {
 
   #checkExtent({ dataBlob, firstIndex, count }: Extent, records: Uint8Array, cursor: Cursor, wantedEnd: number): void {
     if (this.#missing?.dataBlob === dataBlob) this.#missing = null;
-    const { batch, blockSize } = this.expected;
+    const { batch } = this.expected;
     const end = Math.min(firstIndex + count, wantedEnd);
     for (let index = firstIndex, at = 0; index < end; index += 1) {
       const start = at + RECORD_HEADER_BYTES;
       at = recordAfter(records, at);
       if (index >= cursor.index) this.expected.check(index, records.subarray(start, at));
     }
-    // Each large record begins as an extent of its own, and only compaction joins extents.
-    if (cursor !== this.verified && blockSize >= MIN_OUT_OF_LINE_BYTES && count > 1)
-      this.compactedRecords += end - cursor.index;
+    if (this.isLongLived) this.#notePlace(dataBlob, cursor, end);
     // Stop only between two appends. The rest of an append could be so small that a worker would not tell its place.
     const gained = Math.max(0, end - ((end - 1) % batch) - cursor.index);
     cursor.index += gained;
     if (cursor !== this.verified || !this.isLongLived) this.progress += gained;
+  }
+
+  /** Notes that the records from `cursor` up to `end` lie in `dataBlob`. Only compaction moves them to another. */
+  #notePlace(dataBlob: number, cursor: Cursor, end: number): void {
+    const places = this.#firstPlaces;
+    if (cursor !== this.verified) {
+      while (places.length > 0 && places[0]!.end <= cursor.index) places.shift();
+      if (places.length > 0 && places[0]!.dataBlob !== dataBlob)
+        this.compactedRecords += Math.min(end, places[0]!.end) - cursor.index;
+    } else if (places.at(-1)?.dataBlob === dataBlob) places.at(-1)!.end = end;
+    else places.push({ dataBlob, end });
   }
 }
 

@@ -1,13 +1,17 @@
 /** The disk of a simulated scribe: what is durable on it, and its faults. */
 import type { JournalIdentity } from '../../../../src/base/addon/values.ts';
+import { hasBody } from '../../../../src/wire/batch/body.ts';
 import { Folder } from './folder.ts';
 import { Log, type StoredBatch } from './log.ts';
 
 /** Segments are small, so that the space that a scribe reserves for them is in proportion to the simulated logs. */
 export const SEGMENT_BYTES = 1024 * 1024;
 
-/** The kind of a batch that holds an out-of-line value, as byte 5 of its header has it. */
-export const OUT_OF_LINE_VALUE = 6;
+/** The kind of a batch that holds a piece of an out-of-line value, as byte 5 of its header has it. */
+const PIECE = 6;
+
+/** Whether a batch carries bytes of a data blob. */
+export const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === PIECE || hasBody(bytes);
 
 const segmentName = (segment: number): string => `segment-${segment.toString(16).padStart(16, '0')}.log`;
 
@@ -107,7 +111,7 @@ export class Disk {
       (first, { place }) => Math.min(first, place?.segment ?? 1),
       this.#end.segment,
     );
-    const values = isShared ? batches.filter(({ bytes }) => bytes[5] === OUT_OF_LINE_VALUE) : [];
+    const values = isShared ? batches.filter(isBulk) : [];
     const held = new Set(values.map(({ place }) => segmentName(place!.segment)));
     for (const [name, file] of this.segments.files) {
       if (name >= segmentName(needed) || held.has(name)) continue;

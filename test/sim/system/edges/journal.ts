@@ -6,9 +6,10 @@ import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from
 import type { FastPathGrant, FastPathProgress } from '../../../../src/core/effects.ts';
 import { isDeletedSublog } from '../../../../src/storage/journal.ts';
 import { decodeBatch } from '../../../../src/wire/batch/batch.ts';
+import { hasBody, headBytesOf, readHead } from '../../../../src/wire/batch/body.ts';
 import { BATCH_HEADER_BYTES } from '../../../../src/wire/batch/envelope.ts';
 import { type FastPathEffects, intactBatches, SteppedFastPath } from '../../stepped-fast-path.ts';
-import { Disk, Logs, OUT_OF_LINE_VALUE, SEGMENT_BYTES } from './disk.ts';
+import { Disk, isBulk, Logs, SEGMENT_BYTES } from './disk.ts';
 import { type Log, nativeError, type StoredBatch } from './log.ts';
 import type { LinkEnd } from './network.ts';
 import type { Process } from './process.ts';
@@ -17,8 +18,6 @@ const SCRUB_MILLIS = 5000;
 const SPACE_MILLIS = 500;
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 const CONFIGURATION = 2;
-const PLAN = 7;
-const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === OUT_OF_LINE_VALUE || bytes[5] === PLAN;
 
 interface Listeners {
   durable(writeSequence: number, micros: number, isCounted: boolean): void;
@@ -225,6 +224,10 @@ class Journal implements Omit<NativeJournal, OnlyForDurableLog> {
     return this.#withSyncs(granted.fastPath.revoke());
   }
 
+  offerToFastPath(sublog: number, frame: Uint8Array): boolean {
+    return this.#grants.get(sublog)?.fastPath.offer(frame) === true;
+  }
+
   #withSyncs(progress: FastPathProgress | null): FastPathProgress | null {
     return progress && { ...progress, syncsMicros: Uint32Array.from(this.#syncsMicros.splice(0)) };
   }
@@ -297,10 +300,15 @@ class Journal implements Omit<NativeJournal, OnlyForDurableLog> {
     return Buffer.concat(parts);
   }
 
-  findBulk(sublog: number, from: number, to: number): ReturnType<NativeJournal['findBulk']> {
+  findBulk(sublog: number, from: number, to: number, maxCount: number): Float64Array {
     if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
-    const found = this.#logs.get(sublog)?.batches.find((batch) => batch.from >= from && isBulk(batch));
-    return found !== undefined && found.from <= to ? { index: found.from, ...found.place! } : undefined;
+    const found = this.#logs.get(sublog)?.batches.filter((it) => it.to >= from && it.from <= to && isBulk(it)) ?? [];
+    const fieldsOf = ({ from, to, place, bytes, damage }: StoredBatch): number[] => {
+      const body = hasBody(bytes) && damage !== 'found' ? readHead(bytes) : null;
+      const ofBody = body === null ? [0, 0, 0, 0] : [headBytesOf(bytes), body.dataBlob, body.offset, body.length];
+      return [from, to, place!.segment, place!.position, ...ofBody];
+    };
+    return Float64Array.from(found.slice(0, maxCount).flatMap(fieldsOf));
   }
 
   prepareWhileIdle(): void {}
@@ -392,7 +400,7 @@ class Journal implements Omit<NativeJournal, OnlyForDurableLog> {
       change(this.#disk.durable.of(sublog));
       if (batch === null) continue;
       batch.isDurable = true;
-      if (batch.bytes[5] === OUT_OF_LINE_VALUE) this.#disk.writeOutOfLineValue(batch);
+      if (isBulk(batch)) this.#disk.writeOutOfLineValue(batch);
       this.#disk.pendingBytes -= batch.bytes.length;
     }
     if (this.#disk.segments.files.size > 0) this.#disk.release(this.#pending.flatMap(({ batch }) => batch ?? []));

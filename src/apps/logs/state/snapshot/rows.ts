@@ -1,7 +1,7 @@
 /**
  * The snapshot of the named logs. It is a head, then rows, and then an empty piece. Each row begins
  * with its kind, and a piece holds whole rows. The rows come in this order:
- * 1. The base of ids, if it is set. Then each data blob.
+ * 1. The base of ids, if it is set. A mark, if the log has had a body. Then each data blob.
  * 2. Each log, followed by its cursors, their sources, its trimming, its extents and the runs of records in its tail.
  * 3. The counter of the consumer groups. Then each group, followed by its pending, waiting and sent-back records.
  * 4. The memory, if the machine has been told it. Then each stream, followed by its producers.
@@ -102,6 +102,8 @@ const KINDS = {
   source: struct({ owner: u64, name: NAME_FIELD, source: NAME_FIELD }),
   trimming: struct({ owner: u64, trimIndex: u64, dropsUnread: flag }),
   memory: struct({ memoryBytes: u64 }),
+  // Since version 8:
+  hasBodies: struct({}),
 };
 
 export const ROW = union(choice(Object.keys(KINDS)) as codec.Codec<string | number>, KINDS);
@@ -154,6 +156,7 @@ function checksumOf(row: Row): number {
       return ownedBy(row.owner, hashOfTrimming(row));
     case 'idBase':
     case 'memory':
+    case 'hasBodies':
     case 'groupCounter':
       return 0;
     case 'group':

@@ -68,11 +68,24 @@ export class Extents {
     const stored = this.#stored;
     if (this.#length === 0) return null;
     if (typeof stored !== 'string') return this.at(this.#length - 1);
-    // Scan back over the last FIELDS numbers. Each number is a varint (see `encodeNumbers`), in which only the last
-    // character has a code below BASE. `ends` counts those characters.
-    let start = stored.length;
-    for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
-    return extentIn(decodeNumbers(stored, start), 0, this.#held);
+    return extentIn(decodeNumbers(stored, startOfLast(stored)), 0, this.#held);
+  }
+
+  /** Lengthens the last extent, which the caller passes, by `count` records that follow it in its data blob. */
+  grow(last: Extent, addedCount: number, addedBytes: number): void {
+    const { dataBlob, offset, firstIndex, oldestMillis } = last;
+    const count = last.count + addedCount;
+    const bytes = last.bytes + addedBytes;
+    this.#use({ dataBlob, offset, firstIndex, count, bytes, oldestMillis }, 1);
+    this.#use(last, -1);
+    const stored = this.#stored;
+    if (typeof stored === 'string') {
+      const grown = encodeNumbers([dataBlob, offset, firstIndex, count, bytes, oldestMillis]);
+      this.#stored = [stored.slice(0, startOfLast(stored)), grown].join('');
+    } else {
+      stored[stored.length - FIELDS + FIELD.count] = count;
+      stored[stored.length - FIELDS + FIELD.bytes] = bytes;
+    }
   }
 
   /** Returns the extents as they are now. Later changes of the list do not affect the result. */
@@ -190,6 +203,16 @@ function encodeNumbers(numbers: readonly number[]): string {
     codes.push(number);
   }
   return String.fromCharCode(...codes);
+}
+
+/**
+ * Scans back over the last FIELDS numbers of an encoded list, and returns where they begin. Only the last character of
+ * a number has a code below BASE, and `ends` counts those characters.
+ */
+function startOfLast(text: string): number {
+  let start = text.length;
+  for (let ends = 0; start > 0 && (text.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
+  return start;
 }
 
 function decodeNumbers(text: string, start = 0): number[] {

@@ -9,14 +9,15 @@
  * - Out-of-line values are appended to one data blob at a time (`openForOutOfLineValues`), which needs no commit.
  */
 
-import type { DataBlobRange } from '../../../../core/types.ts';
 import { Checksum } from '../../../../node/machine/freezing/checksum.ts';
 import { isBoundary, type Member, Partitions } from '../../../../node/machine/freezing/partitions.ts';
 import type { FrozenState } from '../../../../node/machine/frozen-state.ts';
+import type { ValuePlace } from '../../../../wire/batch/entries.ts';
 import { MAX_LATER_DATA_BLOBS } from '../../../../wire/data-blob.ts';
 import type { Catalog } from '../../format/queries.ts';
 import { IN_MEMORY } from '../../format/tiers.ts';
 import { formatOf, type Head, hashOfDataBlob, type RowOf } from '../snapshot/rows.ts';
+import { Seams } from './seams.ts';
 
 const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;
 
@@ -46,7 +47,10 @@ export class Ledger {
   /** Index of the log entry that contained the most recently applied operation. */
   index = 0;
   /** The out-of-line value of the command that is being applied, if it has one. Not saved in snapshots. */
-  outOfLineValue: DataBlobRange | undefined;
+  outOfLineValue: ValuePlace | undefined;
+  /** True once a value in the body of a batch was applied. It stays false before version 8. */
+  hasBodies = false;
+  readonly seams = new Seams();
   readonly #dataBlobs = new Map<number, DataBlob>();
   readonly #partitions = new Partitions(FORMAT);
   readonly #checksum = new Checksum();
@@ -95,6 +99,10 @@ export class Ledger {
     };
   }
 
+  isOpenForValues(id: number): boolean {
+    return id !== 0 && id === this.#outOfLineDataBlob;
+  }
+
   hasOutOfLineValues(id: number): boolean {
     return this.#dataBlobs.get(id)?.hasOutOfLineValues === true;
   }
@@ -128,11 +136,12 @@ export class Ledger {
    * Adds an out-of-line value to the size of its data blob. The value occupies that space even if the state machine
    * refuses the appends that refer to it.
    */
-  noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
+  noteOutOfLineValue({ dataBlob, offset, length, isTimed }: ValuePlace, index: number): void {
     // Make sure that the ledger knows that the data blob is open. The ledger may have missed the opening, if a
     // different state machine was running at that time.
     this.openForOutOfLineValues(dataBlob, index);
     this.#outOfLineBytes = offset + length;
+    this.hasBodies ||= isTimed === true;
     const known = this.#dataBlobs.get(dataBlob);
     if (known === undefined) return;
     this.#partitions.changing(known);

@@ -14,7 +14,7 @@
  */
 import { keepShape } from '../../../../base/keep-shape.ts';
 import { recordsOf } from '../../format/flushed-page.ts';
-import { MIN_OUT_OF_LINE_BYTES } from '../../format/out-of-line.ts';
+import { SMALL_EXTENT_BYTES } from '../../format/out-of-line.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';
 import { countOf, joined, recordTime } from '../../format/records.ts';
 import { type Extent, IN_MEMORY, type LogIdentity } from '../../format/tiers.ts';
@@ -41,7 +41,7 @@ const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
 /**
- * Compaction normally avoids rewriting out-of-line values: it does not merge their extents of MIN_OUT_OF_LINE_BYTES or
+ * Compaction normally avoids rewriting out-of-line values: it does not merge their extents of SMALL_EXTENT_BYTES or
  * more. But each extent takes 48 bytes of memory. So this rule ends once all logs together have MAX_EXTENTS extents.
  */
 const MAX_EXTENTS = 2 ** 20;
@@ -177,7 +177,9 @@ class Planner {
   #compactionAt(records: Records, position: number): Extent[] {
     if (records.extents.dataBlobAt(position) === IN_MEMORY) return [];
     const full = this.#extentBytes / 2;
-    const last = Math.min(records.extents.length, position + MAX_MERGED);
+    // An extent at the end of a log may still grow while its data blob is open. A copy of it would be refused.
+    const mayGrow = this.#ledger.isOpenForValues(records.extents.dataBlobAt(records.extents.length - 1));
+    const last = Math.min(records.extents.length - Number(mayGrow), position + MAX_MERGED);
     let end = position;
     let sum = 0;
     for (
@@ -197,7 +199,7 @@ class Planner {
   #mayMerge(dataBlob: number, bytes: number): boolean {
     if (dataBlob === IN_MEMORY || bytes >= this.#extentBytes / 2) return false;
     return (
-      bytes < MIN_OUT_OF_LINE_BYTES ||
+      bytes < SMALL_EXTENT_BYTES ||
       !this.#ledger.hasOutOfLineValues(dataBlob) ||
       this.#ledger.extents >= MAX_EXTENTS ||
       this.#victims.has(dataBlob)
