@@ -55,7 +55,7 @@ class Link : public std::enable_shared_from_this<Link> {
   LoopWatch* watch_ = nullptr;  // Null once the link is closed.
   HeldReply reply_;
   std::shared_ptr<ReaderLink> served_;  // Set after GiveTo(). The link then counts as lent.
-  uint64_t seen_bytes_ = 0;  // Number of bytes that had been received at the last DeliverState().
+  uint64_t seen_bytes_ = 0;             // Number of bytes that had been received at the last DeliverState().
   bool is_lent_ = false;
   // True from when the fast path hands the link back until the event loop has delivered a frame. The link is not lent
   // during that time. Otherwise a frame that the fast path refuses could pass between the two threads forever.

@@ -133,8 +133,8 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   return status;
 }
 
-// Like ReadAlone(), for a piece with `stub_bytes`. Reads and checks the whole batch, but returns only its stub, which is
-// the batch without its bulk content.
+// Like ReadAlone(), for a piece with `stub_bytes`. Reads and checks the whole batch, but returns only its stub, which
+// is the batch without its bulk content.
 Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   SCRIPTORIUM_ASSERT(piece.bytes >= piece.stub_bytes, "a stub is read only from a batch that is at least as large");
   std::vector<uint8_t> whole(piece.bytes);

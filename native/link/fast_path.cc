@@ -57,7 +57,8 @@ bool HasEntries(std::span<const uint8_t> section, uint64_t wanted) {
 bool IsWholeLoad(const BatchHeader& batch, std::span<const uint8_t> bytes) {
   if (IsBulk(batch.kind)) return IsWholeBulk(batch, bytes);
   if (batch.kind == kBatchWithBody) {
-    return batch.body.exists() && HasEntries(bytes.first(batch.body.head_bytes).subspan(kHeadEntriesOffset), batch.count);
+    return batch.body.exists() &&
+           HasEntries(bytes.first(batch.body.head_bytes).subspan(kHeadEntriesOffset), batch.count);
   }
   return (batch.kind == kBatchCommand || batch.kind == kBatchSynthetic) &&
          HasEntries(bytes.subspan(kBatchHeaderBytes, batch.content_bytes), batch.count);

@@ -47,7 +47,8 @@ bool BlobPlaces::Has(const BlobRequest& request) const {
       if (!place) return false;
       block = place->end();
       // The last block of the blob's own file may be padded with zeros, in place of bytes that have arrived later.
-      const uint32_t needed_end = std::min(block * kBlobBlockBytes, range.end() * kBlobBlockBytes - range.unneeded_bytes);
+      const uint32_t needed_end =
+          std::min(block * kBlobBlockBytes, range.end() * kBlobBlockBytes - range.unneeded_bytes);
       if (!place->file.is_segment && needed_end > copies_.at(range.blob).own_bytes) return false;
     }
   }
