@@ -9,8 +9,11 @@ import { isJson } from '../format/json.ts';
 import { MAX_RUN_BYTES, type OutOfLineRecords } from '../format/out-of-line.ts';
 import { RECORD_HEADER_BYTES, recordAfter, TIME_OFFSET } from '../format/records.ts';
 
-/** Appends are gathered up to this size, including the headers of their records. With its command, that fits 128 KiB. */
-export const MAX_GATHERED_BYTES = 127 * 1024;
+/**
+ * Bounds of the size up to which appends are gathered, including the headers of their records. With its command, such
+ * a size fits a pooled buffer of 128 or 512 KiB.
+ */
+export const GATHERED_BYTES = { min: 127 * 1024, max: 511 * 1024 };
 const GROWTH = 4;
 
 /** Without reuse, V8 collected garbage so often that large appends lost a fifth of their rate. */
@@ -36,7 +39,7 @@ export class GatheredRecords {
   add(record: Uint8Array): void {
     const start = this.bytes;
     const end = start + RECORD_HEADER_BYTES + record.length;
-    if (end > this.#memory.length) this.#grow(Math.max(end, Math.min(GROWTH * end, MAX_GATHERED_BYTES)));
+    if (end > this.#memory.length) this.#grow(Math.max(end, Math.min(GROWTH * end, GATHERED_BYTES.max)));
     const memory = this.#memory;
     putU32(memory, start, record.length);
     putU32(memory, start + TIME_OFFSET, 0);

@@ -183,6 +183,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
   readonly #decode: Decoder<Value>;
   /** Only a `ReplicatedLog` can be closed, and has this signal. */
   #closed: AbortSignal | undefined;
+  /** Equals `#closed.aborted`, which is slow to read. */
+  #isClosed = false;
 
   /** @internal */
   constructor(name: string, access: Access, decode: Decoder<Value>) {
@@ -208,11 +210,14 @@ export class NamedLog<Value = Uint8Array> implements Log {
    */
   closeOn(signal: AbortSignal): void {
     this.#closed = signal;
+    signal.addEventListener('abort', () => {
+      this.#isClosed = true;
+    });
   }
 
   /** The way to the cluster for a new call. Throws CLOSED. */
   get #open(): Access {
-    if (this.#closed?.aborted === true) throw closed();
+    if (this.#isClosed) throw closed();
     return this.#access;
   }
 
@@ -225,6 +230,9 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * CLOSED.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
+    const mayJoin = options === undefined && !this.#isClosed && isBytes(bytes);
+    const joined = mayJoin ? this.#access.changes.gather(this.name, bytes) : null;
+    if (joined !== null) return joined;
     if (Array.isArray(bytes)) return this.#refuse(badOption('append takes one record; use appendBatch'));
     return this.#append([bytes], options);
   }
@@ -315,7 +323,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
 
   #refuse(error: unknown): Promise<number> {
     // Other objects for the same log may still be in use, and their changes must not fail behind this call.
-    if (this.#closed?.aborted === true) return Promise.reject(error);
+    if (this.#isClosed) return Promise.reject(error);
     return this.#access.changes.refuse(this.name, error);
   }
 

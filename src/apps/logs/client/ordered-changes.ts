@@ -3,7 +3,8 @@
  *
  * Changes are held until their tick ends. Appends that are held one behind the other are gathered into one change, which
  * is one atomic append for the cluster. Each caller still gets its own index. A change that can gather no more leaves at
- * once, so that the cluster stores it while the caller goes on.
+ * once, so that the cluster stores it while the caller goes on. Each command costs every server the same work, whatever
+ * its size. So under load, the size of a change follows the bytes that are in flight.
  *
  * The cluster treats every command on its own. If two commands are in flight, the first may be refused or sent again
  * after a failover, while the second is applied. So the changes of one log travel in flights. A flight is as many
@@ -40,8 +41,9 @@ import {
   STATUS,
 } from '../format/operations.ts';
 import { MAX_RECORD_BYTES, outOfLineBytesOf } from '../format/out-of-line.ts';
+import { RECORD_HEADER_BYTES } from '../format/records.ts';
 import { TIER_OPERATION } from '../format/tiers.ts';
-import { GatheredRecords, MAX_GATHERED_BYTES } from './gathered-records.ts';
+import { GATHERED_BYTES, GatheredRecords } from './gathered-records.ts';
 import { type CommandInProgress, refusalOf, type Sender, type Waiting } from './sender.ts';
 
 /** The conditions that an operation can have, as bits. */
@@ -73,6 +75,11 @@ const FREEING: readonly number[] = [OPERATION.truncatePrefix, OPERATION.delete, 
  */
 const MAX_FLIGHTS = 32;
 const MAX_BYTES_IN_FLIGHT = 8 * 1024 * 1024;
+/**
+ * Shares of the bytes in flight. A change gathers appends up to the larger share. Below the smaller one, it waits for
+ * more appends or for an answer.
+ */
+const FLIGHT_SHARE = { min: 1 / 4, max: 1 / 2 };
 
 /** A producer should wait once a lane has this many bytes that are not settled. Each call counts as CALL_BYTES more. */
 const MAX_PENDING_BYTES = 2 * MAX_BYTES_IN_FLIGHT;
@@ -96,6 +103,14 @@ interface Caller {
   /** How many records of its change come before the call's own. */
   readonly offset: number;
 }
+
+/** The functions that settle the promise which `keep` was last passed to. A closure for each append would be slow. */
+let newestFulfil: Caller['fulfil'];
+let newestFail: Caller['fail'];
+const keep = (fulfil: Caller['fulfil'], fail: Caller['fail']): void => {
+  newestFulfil = fulfil;
+  newestFail = fail;
+};
 
 /** One call that changes a log, or several appends that were gathered. */
 class Change implements Waiting {
@@ -153,14 +168,13 @@ class Change implements Waiting {
   }
 
   /**
-   * True if the append `later`, of `bytes` bytes, may become a part of this change. That needs two things: the later
-   * append must fail whenever this change fails, and it must have no reason of its own to be refused.
+   * True if the append `later` may become a part of this change. That needs two things: the later append must fail
+   * whenever this change fails, and it must have no reason of its own to be refused.
    */
-  gathers(later: InlineAppend, bytes: number, isLinked: boolean, isPlainLog: boolean): boolean {
+  gathers(later: InlineAppend, isLinked: boolean, isPlainLog: boolean): boolean {
     const { operation, records } = this;
     if (!isAppend(operation) || this.flight !== null || this.hasFailed || later.fence !== operation.fence) return false;
     if ((conditionsOf(operation) | conditionsOf(later)) !== (isLinked ? AT : 0)) return false;
-    if (records!.bytes + bytes > MAX_GATHERED_BYTES) return false;
     return isPlainLog || !records!.areJson() || later.records.every(isJson);
   }
 
@@ -242,7 +256,10 @@ class Lane {
   #lastToDrain: Change | null = null;
   #newest: Change | null = null;
   #newestTick = -1;
-
+  /** The newest change, if `gather` may add to it until the tick ends. */
+  #open: Change | null = null;
+  /** The size of the records in `#flights`. */
+  #flyingBytes = 0;
   #pendingBytes = 0;
   /** The callers of `drained`. */
   #producers: Pick<Caller, 'fulfil' | 'fail'>[] = [];
@@ -269,11 +286,13 @@ class Lane {
     const isSameTick = tick === this.#newestTick;
     const isLinked = isSameTick && newest!.isFollowedBy(operation);
     let change = newest;
-    if (!isAppend(operation) || !change?.gathers(operation, bytes, isLinked, this.#sender.isPlain(this.#log))) {
+    const isPlainLog = this.#sender.isPlain(this.#log);
+    const isFull = newest?.flight === null && newest.bytes + bytes > this.#enoughBytes;
+    if (isFull || !isAppend(operation) || !change?.gathers(operation, isLinked, isPlainLog)) {
       // A burst that has filled one change will probably fill the next.
-      const isBurst = isSameTick && bytes < MAX_GATHERED_BYTES && newest!.bytes + bytes > MAX_GATHERED_BYTES;
+      const isBurst = isSameTick && isFull && bytes < GATHERED_BYTES.max;
       if (isBurst) this.#sendEarly();
-      change = new Change(this, operation, isBurst ? MAX_GATHERED_BYTES : bytes);
+      change = new Change(this, operation, isBurst ? Math.max(bytes, this.#enoughBytes) : bytes);
       change.isFirstInTick = !isSameTick;
       if (isLinked) change.linkedTo = newest;
       this.#held.push(change);
@@ -283,19 +302,45 @@ class Lane {
     this.#pendingBytes += bytes + CALL_BYTES;
     this.#newest = change;
     this.#newestTick = tick;
+    const isBare = isAppend(operation) && operation.fence === 0 && conditionsOf(operation) === 0;
+    this.#open = isBare && (isPlainLog || !change.records!.areJson()) ? change : null;
     return change;
+  }
+
+  /**
+   * A short way for most appends under load. Adds a record without options behind another one of this tick, and returns
+   * the call's promise. Returns null if the call needs `hold`.
+   */
+  gather(record: Uint8Array): Promise<number> | null {
+    const change = this.#open;
+    if (change === null || change.flight !== null || change.hasFailed) return null;
+    const records = change.records!;
+    const bytes = RECORD_HEADER_BYTES + record.length;
+    if (records.bytes + bytes > this.#enoughBytes) return null;
+    const promise = new Promise(keep);
+    change.callers.push({ fulfil: newestFulfil, fail: newestFail, offset: records.count });
+    records.add(record);
+    this.#pendingBytes += bytes + CALL_BYTES;
+    return promise;
+  }
+
+  /** The size up to which a change gathers appends. */
+  get #enoughBytes(): number {
+    return Math.min(GATHERED_BYTES.max, Math.max(GATHERED_BYTES.min, FLIGHT_SHARE.max * this.#flyingBytes));
   }
 
   /** Sends the held changes in the middle of a tick. The caller is about to hold another, so the lane is not idle. */
   #sendEarly(): void {
     if (this.#isStopped) return;
     this.#isBusy = true;
+    this.#newest = null; // so that it does not wait for more
     this.#sendWhatMayLeave();
     this.#sender.flush();
   }
 
   /** Called at the end of a tick in which changes were called. */
   tickEnded(): void {
+    this.#open = null;
     if (!this.#isStopped) this.#sendHeld();
     if (this.#nextHeld === this.#held.length) return;
     this.#isBusy = true;
@@ -357,7 +402,8 @@ class Lane {
     else this.#reportSoon();
   }
 
-  #settle({ changes }: Flight): void {
+  #settle({ changes, bytes }: Flight): void {
+    this.#flyingBytes -= bytes;
     const first = changes[0] as Change;
     // No flight behind one that was out of sequence can be executed, even if its command has an unknown outcome.
     const isTakenBack = this.#takenBack.length > 0 || first.answer?.status === STATUS.outOfSequence;
@@ -387,7 +433,7 @@ class Lane {
       if (change.operation === null) throw change.error;
       if (last === undefined) this.#beginFlight(change, this.#firstMark(change));
       else if (!this.#joinFlight(change, last)) {
-        if (last.mark === null || !this.#mayBeginFlight()) return false;
+        if (last.mark === null || !this.#mayBeginFlight(change)) return false;
         this.#beginFlight(change, { lane: last.mark.lane, sequence: last.mark.sequence + 1 });
       }
     } catch (error) {
@@ -405,10 +451,10 @@ class Lane {
     return { lane: this.#newId(), sequence: 1 };
   }
 
-  #mayBeginFlight(): boolean {
-    const flights = this.#flights;
-    const bytes = flights.reduce((sum, flight) => sum + flight.bytes, 0);
-    return flights.length < MAX_FLIGHTS && bytes < MAX_BYTES_IN_FLIGHT;
+  #mayBeginFlight(change: Change): boolean {
+    const mayGrow = change === this.#newest && change.records !== null;
+    if (mayGrow && change.bytes < Math.min(GATHERED_BYTES.min, FLIGHT_SHARE.min * this.#flyingBytes)) return false;
+    return this.#flights.length < MAX_FLIGHTS && this.#flyingBytes < MAX_BYTES_IN_FLIGHT;
   }
 
   #beginFlight(change: Change, mark: SequenceMark | null): void {
@@ -417,7 +463,7 @@ class Lane {
     const command = this.#sender.add(marked, change, null, change.records) as CommandInProgress;
     const flight = { command, mark, changes: [], unansweredCount: 0, conditions: 0, bytes: 0 };
     this.#flights.push(flight);
-    noteSent(change, flight);
+    this.#noteSent(change, flight);
   }
 
   /** Returns false if the flight's command has left or is full, or if the change may not share a flight. */
@@ -426,8 +472,17 @@ class Lane {
     const { command } = flight;
     if (!this.#sender.isOpen(command) || this.#sender.add(change.operation!, change, command, change.records) === null)
       return false;
-    noteSent(change, flight);
+    this.#noteSent(change, flight);
     return true;
+  }
+
+  #noteSent(change: Change, flight: Flight): void {
+    change.flight = flight;
+    flight.changes.push(change);
+    flight.unansweredCount++;
+    flight.conditions |= conditionsOf(change.operation!);
+    flight.bytes += change.bytes;
+    this.#flyingBytes += change.bytes;
   }
 
   #sendWhatMayLeave(): void {
@@ -529,6 +584,11 @@ export class OrderedChanges {
     });
   }
 
+  /** Appends a record without options, if it can simply join the append before it. Else returns null, and does nothing. */
+  gather(log: string, record: Uint8Array): Promise<number> | null {
+    return this.#lanes.get(log)?.gather(record) ?? null;
+  }
+
   /** Rejects with `error`, for a call whose arguments were refused. The changes behind that call fail too. */
   refuse(log: string, error: unknown): Promise<number> {
     return new Promise((resolve, reject) => {
@@ -573,14 +633,6 @@ export class OrderedChanges {
     }
     this.#sender.flush();
   };
-}
-
-function noteSent(change: Change, flight: Flight): void {
-  change.flight = flight;
-  flight.changes.push(change);
-  flight.unansweredCount++;
-  flight.conditions |= conditionsOf(change.operation!);
-  flight.bytes += change.bytes;
 }
 
 const fenceOf = ({ operation }: Change): number | null | undefined =>
