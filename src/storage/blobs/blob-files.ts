@@ -419,7 +419,7 @@ export class BlobFiles {
 
   remove(id: BlobId): Promise<void> {
     return this.#inTurn(id, async () => {
-      this.kept.drop(this.#copies.get(id)?.runs ?? []);
+      this.kept.dropDead(this.#copies.get(id)?.runs ?? []);
       this.#copies.delete(id);
       this.#reportPlaces(id);
       await this.#open.close(this.#pathOf(id));

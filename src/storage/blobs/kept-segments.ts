@@ -19,6 +19,7 @@
  */
 import { open, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
 import { assert } from '../../core/assert.ts';
 import { making, unlessAbsent } from '../file-errors.ts';
@@ -34,7 +35,12 @@ interface Segment {
   runs: Run[];
   /** False if the segment's index file must be written, because some of the runs may be missing from it. */
   isSaved: boolean;
+  /** When a data blob in it was last deleted, on the monotonic clock. */
+  droppedAt?: number;
 }
+
+/** A segment counts as draining for this long after one of its values was deleted. */
+const DRAINING_MILLIS = 10_000;
 
 const KEPT = /^kept-([\da-f]{16})\.log$/;
 const INDEX_FILE = /^([\da-f]{16})\.index$/;
@@ -194,6 +200,7 @@ export class KeptSegments {
           keptBytes,
           liveBytes: liveBytes + sumOf(held.runs, lengthOf),
           runs: runs + sumOf(held.runs, ({ count }) => count),
+          isDraining: systemClock.now() - (held.droppedAt ?? Number.NEGATIVE_INFINITY) < DRAINING_MILLIS,
         });
       }
     // Compaction cannot free a segment while a shard's values in that segment are unknown.
@@ -307,6 +314,12 @@ export class ShardSegments {
   dropStale(run: Run): void {
     this.drop([run]);
     this.#segments.get(run.segment)!.isSaved = false;
+  }
+
+  /** Drops the runs of a deleted data blob. */
+  dropDead(runs: readonly Run[]): void {
+    this.drop(runs);
+    for (const { segment } of runs) this.#segments.get(segment)!.droppedAt = systemClock.now();
   }
 
   drop(runs: readonly Run[]): void {

@@ -16,6 +16,8 @@ export interface SegmentUse {
   readonly liveBytes: number;
   /** The number of live ranges, each of which has arrived in one batch (runs.ts). */
   readonly runs: number;
+  /** True if some of its values have just been deleted. Under a steady retention, the others soon follow. */
+  readonly isDraining?: boolean;
 }
 
 /** Compaction begins when the kept segments take more than this many times the space of their live blocks. */
@@ -36,10 +38,13 @@ const sumOf = (uses: readonly SegmentUse[], amountOf: (use: SegmentUse) => numbe
 
 /**
  * Chooses victims on a disk with one shard, the most wasteful first. Returns an empty list while the kept segments as a
- * whole stay within MAX_SPACE_FACTOR and MAX_RUNS, unless the disk `isNearlyFull`.
+ * whole stay within MAX_SPACE_FACTOR and MAX_RUNS, unless the disk `isNearlyFull`. While the disk has room, the oldest
+ * segment is left alone as long as it drains.
  */
-export function victimsOfOneShard(uses: readonly SegmentUse[], isNearlyFull: boolean): number[] {
-  const isCrowded = sumOf(uses, ({ runs }) => runs) > MAX_RUNS;
+export function victimsOfOneShard(all: readonly SegmentUse[], isNearlyFull: boolean): number[] {
+  const isCrowded = sumOf(all, ({ runs }) => runs) > MAX_RUNS;
+  const oldest = all.reduce((lowest, { segment }) => Math.min(lowest, segment), Number.POSITIVE_INFINITY);
+  const uses = isNearlyFull ? all : all.filter(({ segment, isDraining }) => segment > oldest || isDraining !== true);
   const factor = isNearlyFull ? TIGHT_SPACE_FACTOR : MAX_SPACE_FACTOR;
   const costOf = (use: SegmentUse): number => (isCrowded ? use.runs : excessOf(use, factor));
   if (!isNearlyFull && sumOf(uses, costOf) <= 0) return [];
