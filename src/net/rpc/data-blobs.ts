@@ -31,6 +31,20 @@ import { type BlobHolder, type BlobSource, readPiece, writeBlob } from './blobs.
 import { ask, askAny, askQuorum, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
 import { ReadTokenIssuer, ReadWindow, redeem } from './read-tokens.ts';
 
+export type Pace = (share: number) => Promise<void> | undefined;
+
+/** A slice of this size delays the log's own messages and disk writes by less than a round trip. */
+const SLICE_BYTES = 128 * 1024;
+
+async function* slicesOf(bytes: readonly Uint8Array[], pace: Pace): AsyncGenerator<Uint8Array, void> {
+  const slices = Math.ceil(sizeOf(bytes) / SLICE_BYTES);
+  let sent = 0;
+  for (const piece of encodePieces(bytes, SLICE_BYTES)) {
+    await pace(sent++ / slices);
+    yield piece;
+  }
+}
+
 /** Writes data blobs to the scribes, and reads ranges of them. */
 export interface DataBlobStore {
   /**
@@ -39,8 +53,9 @@ export interface DataBlobStore {
    * scribes may have the data blob, so its id must not be reused for other bytes.
    * @param isCompacted - True if the bytes are copies that will replace other data blobs. The scribes may then use the
    * space that they reserve for compaction.
+   * @param pace - Makes the write go in small slices. It is awaited before each, with the share of the bytes sent so far.
    */
-  write(id: number, bytes: readonly Uint8Array[], isCompacted?: boolean): Promise<void>;
+  write(id: number, bytes: readonly Uint8Array[], isCompacted?: boolean, pace?: Pace): Promise<void>;
   /**
    * Resolves with the number of bytes of new data blobs for which a quorum of scribes has room, without their reserve
    * for compaction. Resolves with infinity if too few scribes answer.
@@ -114,7 +129,7 @@ class ScribeDataBlobs implements DataBlobStore {
     this.#reads = new Peers({ ...access, readsDataBlobs: true });
   }
 
-  async write(id: number, bytes: readonly Uint8Array[], isCompacted = false): Promise<void> {
+  async write(id: number, bytes: readonly Uint8Array[], isCompacted = false, pace?: Pace): Promise<void> {
     const size = sizeOf(bytes);
     if (size === 0 || size > MAX_DATA_BLOB_BYTES)
       throw new ScriptoriumError('TOO_LARGE', `a data blob must have 1 to ${MAX_DATA_BLOB_BYTES} bytes, not ${size}`);
@@ -122,7 +137,8 @@ class ScribeDataBlobs implements DataBlobStore {
     // Calls are sent in order, so this one need not be awaited. If it fails, as on a link to a scribe of the previous
     // version, the upload can still succeed without the reserve.
     for (const scribe of isCompacted ? scribes : []) scribe.call({ kind: 'useReserve', dataBlob: id }).catch(() => {});
-    const holders = await writeBlob(scribes, quorum, { kind: 'dataBlob', id, size }, encodePieces(bytes));
+    const pieces = pace === undefined ? encodePieces(bytes) : slicesOf(bytes, pace);
+    const holders = await writeBlob(scribes, quorum, { kind: 'dataBlob', id, size }, pieces);
     // Scribes that were removed during the write do not count.
     const now = this.#current(this.#writes);
     if (now.scribes.filter((scribe) => holders.includes(scribe)).length < now.quorum)

@@ -370,9 +370,9 @@ export class Services {
       scribes: members.voterAddresses,
     }));
     return {
-      write: async (id, bytes, isCompacted) => {
+      write: async (id, bytes, isCompacted, pace) => {
         this.#checkOwnsDataBlobs(name);
-        await store.write(id, bytes, isCompacted);
+        await store.write(id, bytes, isCompacted, pace);
       },
       retain: async (catalog) => {
         this.#checkOwnsDataBlobs(name);

@@ -13,6 +13,7 @@
  */
 import { assert } from '../../../../core/assert.ts';
 import { MAX_ENTRY_BYTES } from '../../../../core/limits.ts';
+import type { Pace } from '../../../../net/rpc/data-blobs.ts';
 import { type Compaction, type Flush, MAX_PLANNED, type Plan, type Trim } from '../../format/plans.ts';
 import { joined, recordAfter, recordTime } from '../../format/records.ts';
 import {
@@ -91,12 +92,12 @@ export class DataBlobBuilder {
 
   /**
    * Carries out the collected work. Trims come first, because they free disk space and need none. If an extent cannot
-   * be read, completes all other work, and resolves with the error.
+   * be read, completes all other work, and resolves with the error. See `DataBlobStore.write` for `pace`.
    */
-  async carryOut(): Promise<ReadErrors> {
+  async carryOut(pace?: Pace): Promise<ReadErrors> {
     const trimErrors = await this.#trim();
     const errors = new Map([...(await this.#loadCompactions()), ...trimErrors]);
-    await this.#commit();
+    await this.#commit(pace);
     return errors;
   }
 
@@ -132,20 +133,16 @@ export class DataBlobBuilder {
     return errors;
   }
 
-  async #commit(): Promise<void> {
+  async #commit(pace: Pace | undefined): Promise<void> {
     const moves = this.#flushes.map(({ move }) => move);
     if (moves.length === 0) return;
     let dataBlob = 0;
     // A data blob's id is the index of the log entry that opens it, so one entry can open only one data blob. If
     // another builder's operation comes first in the same entry, the answer is 0. In that case, try again.
     while (dataBlob === 0) dataBlob = await send(this.#host, { kind: TIER_OPERATION.openDataBlob });
-    await this.#store(dataBlob);
-    await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves });
-  }
-
-  #store(dataBlob: number): Promise<void> {
     const contents = this.#flushes.map(({ content }) => content);
-    return this.#host.dataBlobs.write(dataBlob, contents, this.#compactions.length > 0);
+    await this.#host.dataBlobs.write(dataBlob, contents, this.#compactions.length > 0, pace);
+    await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves });
   }
 }
 

@@ -8,7 +8,7 @@
  * Each job works in sweeps. A sweep is one pass over all logs, and advances in steps that each write at most one data
  * blob. In a step, the job asks the state machine for plans, which list the records to move or drop
  * (../../state/tiers/planner.ts). A `DataBlobBuilder` carries the plans out. If either job falls behind, the method
- * `admit` makes appends wait.
+ * `admit` makes appends wait. A flush that is not behind works in slices, so that commands do not queue behind it.
  *
  * When the scribes' disks are nearly full, compaction has only their reserve to write into. An ordinary sweep could use
  * up that reserve and free nothing, because a data blob is freed only when the extents of all its logs have moved. So
@@ -21,9 +21,10 @@
  * durable state: a new leader starts from the catalog.
  */
 
-import { systemClock } from '../../../../base/clock.ts';
+import { pause, systemClock } from '../../../../base/clock.ts';
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { assert } from '../../../../core/assert.ts';
+import type { Pace } from '../../../../net/rpc/data-blobs.ts';
 import {
   type Compaction,
   type HeldLog,
@@ -96,6 +97,14 @@ const PAUSE_PER_PLANNING = 10;
 const MIN_SPACE_FLUSHES = 4;
 /** The shortest pause after a sweep that has freed space on nearly full disks, as a fraction of the usual pause. */
 const RECLAIMING_PAUSE = 1 / 10;
+/**
+ * A flush is spread over this share of the time in which its records have arrived, so that it stays well ahead of them.
+ */
+const SPREAD_SHARE = 1 / 2;
+/** The share of a spread flush's time in which the records are fetched from the state machine. */
+const PLANNING_SHARE = 1 / 8;
+/** The shortest time between two measurements of growing tails, as a fraction of the usual pause. */
+const SOONEST_MEASUREMENT = 1 / 20;
 /** Longest sleep. Retention follows the cluster's clock, which may jump while the flusher sleeps. */
 const MAX_SLEEP_MILLIS = 60_000;
 
@@ -109,6 +118,8 @@ export class Flusher {
   #compacting: Sweep = { ...newSweep(false, []), next: null };
   /** The time of `systemClock` at which the tails must be flushed, even if they are small. */
   #flushAt = NEVER;
+  /** The time of `systemClock` at which the last flush began. */
+  #flushedAt = Number.NEGATIVE_INFINITY;
   /** The time of `systemClock` before which the next compaction sweep must not start. */
   #compactAt = 0;
   /** Whether a command was applied that the last compaction sweep did not know of when it began. */
@@ -132,6 +143,8 @@ export class Flusher {
   #owedExtents = 0;
   /** An estimate of the size of all tails: the last measurement, plus the commands that were admitted since. */
   #tailBytes = 0;
+  /** The last measurement of the tails, and the rate at which they were last seen to grow. */
+  #growth = { at: 0, bytes: 0, bytesPerMilli: 0 };
   /** Appends wait when `#tailBytes` reaches this. Infinite until this worker leads and has measured the tails. */
   #maxTailBytes = Number.POSITIVE_INFINITY;
   /** Whether `#round` is running. */
@@ -182,6 +195,14 @@ export class Flusher {
 
   /** Stores a new measurement of the tails, and lets the worker retry the commands that `admit` has held back. */
   #measured(tailBytes: number, maxTailBytes: number): void {
+    const at = systemClock.now();
+    const { at: before, bytes, bytesPerMilli } = this.#growth;
+    const hasGrown = tailBytes >= bytes && at > before;
+    this.#growth = {
+      at,
+      bytes: tailBytes,
+      bytesPerMilli: hasGrown ? (tailBytes - bytes) / (at - before) : bytesPerMilli,
+    };
     this.#tailBytes = tailBytes;
     this.#maxTailBytes = maxTailBytes;
     this.#host.resumeWrites();
@@ -192,7 +213,17 @@ export class Flusher {
     this.#hasChanged = true;
     this.#isCatalogStale = true;
     if (!this.#wasLeading || this.#isRunning) return;
-    this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.flushing));
+    this.#wakeIn(this.#isFlushUrgent ? 0 : this.#millisToMeasure());
+  }
+
+  /** The size of commands does not tell how many events they emit. So the tails are measured when they should be full. */
+  #millisToMeasure(): number {
+    const { flushing } = this.#host;
+    const { at, bytes, bytesPerMilli } = this.#growth;
+    const tick = tickMillisOf(flushing);
+    if (bytesPerMilli === 0 || this.#mustPause) return tick;
+    const fullIn = at + (flushing.flushBytes - bytes) / bytesPerMilli - systemClock.now();
+    return Math.min(tick, Math.max(fullIn, SOONEST_MEASUREMENT * tick));
   }
 
   /** Starts or stops the flusher if this worker has gained or lost leadership. */
@@ -289,7 +320,7 @@ export class Flusher {
   async #flush(): Promise<void> {
     assert(this.#isRunning, 'tails are flushed only within a round, so flushes never overlap');
     const sweep = this.#flushing;
-    const isDone = await this.#attempt('flushing', () => this.#step(sweep));
+    const isDone = await this.#attempt('flushing', () => this.#step(sweep, this.#newPace()));
     if (isDone) this.#errors.delete('flushing');
     // Always continue at the start of the current log's tail, because a tail must be flushed in order. Records that the
     // step has passed are still in the tail if the state machine has rejected the step's data blob.
@@ -297,6 +328,21 @@ export class Flusher {
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
     if (isDone) this.#flushAt = NEVER;
+  }
+
+  /** Returns the pace of a flush that begins now, or undefined if the tails are too large to take any time. */
+  #newPace(): Pace | undefined {
+    const { flushing } = this.#host;
+    const start = systemClock.now();
+    const millis = Math.min(SPREAD_SHARE * (start - this.#flushedAt), tickMillisOf(flushing));
+    const size = Math.min(1, this.#tailBytes / flushing.flushBytes);
+    this.#flushedAt = start;
+    const isBehind = (): boolean => this.#tailBytes > this.#maxTailBytes - flushing.flushBytes / 4;
+    if (isBehind()) return undefined;
+    return (share) => {
+      const wait = start + share * size * millis - systemClock.now();
+      return wait >= 1 && this.#leads && !isBehind() ? pause(wait) : undefined;
+    };
   }
 
   #beginCompactionIfDue(catalog: Catalog): void {
@@ -358,7 +404,7 @@ export class Flusher {
    * Advances a sweep by at most one data blob: collects plans from the state machine until the data blob is full or the
    * sweep ends, and then carries them out.
    */
-  async #step(sweep: Sweep): Promise<void> {
+  async #step(sweep: Sweep, pace?: Pace): Promise<void> {
     assert(sweep.next !== null, 'a sweep that has ended takes no further step');
     const builder = new DataBlobBuilder(this.#host);
     const { isFlush, isReclaiming, victims } = sweep;
@@ -366,6 +412,7 @@ export class Flusher {
     const extentBytes = isReclaiming ? 1 : extentBytesOf(this.#host.flushing);
     const leavesVictim = ({ extents }: Compaction): boolean => victims.includes(extents[0]!.dataBlob);
     while (sweep.next !== null && builder.freeBytes > 0) {
+      await pace?.(PLANNING_SHARE * (1 - builder.freeBytes / this.#host.flushing.flushBytes));
       const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: builder.freeBytes };
       const start = systemClock.now();
       const nowMillis = this.#host.loggedMillis();
@@ -380,7 +427,8 @@ export class Flusher {
     if (!isFlush) this.#readsArchive = readsArchive;
     if (readsArchive) this.#host.resumeWrites();
     if (!isFlush) this.#owedExtents = Math.max(0, this.#owedExtents - Math.max(STEP_EXTENTS, builder.extents));
-    if (this.#leads) await this.#throwIfNeeded(await builder.carryOut());
+    const paceOfWrite = pace && ((share: number) => pace(PLANNING_SHARE + share * (1 - PLANNING_SHARE)));
+    if (this.#leads) await this.#throwIfNeeded(await builder.carryOut(paceOfWrite));
     if (isFlush) this.#owedExtents += builder.extents;
   }
 
