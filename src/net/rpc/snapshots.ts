@@ -75,23 +75,27 @@ export function markVerified(
   scribes: readonly string[],
   quorum: number,
   snapshot: Snapshot,
-  { bytes, millis }: Retention,
+  retention: Retention,
   signal?: AbortSignal,
+): Promise<void> {
+  return withPeers(access, scribes, signal, (links) => markVerifiedOn(links, quorum, snapshot, retention));
+}
+
+/** Like `markVerified`, over links that the caller has opened. */
+export async function markVerifiedOn(
+  links: readonly BlobHolder[],
+  quorum: number,
+  snapshot: Snapshot,
+  { bytes, millis }: Retention,
 ): Promise<void> {
   const verification = {
     verifiedMillis: systemClock.wallMillis(),
     retention: { bytes: whole(bytes), millis: whole(millis) },
   };
   const call = { kind: 'markObjectVerified', id: idOfSnapshot(snapshot), verification } as const;
-  return withPeers(access, scribes, signal, async (links) => {
-    const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'noted'));
-    if (answers.length < quorum)
-      throw failure(
-        `${quorum} of ${links.length} scribes must record that the snapshot is verified`,
-        failed,
-        'unknown',
-      );
-  });
+  const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'noted'));
+  if (answers.length < quorum)
+    throw failure(`${quorum} of ${links.length} scribes must record that the snapshot is verified`, failed, 'unknown');
 }
 
 /**

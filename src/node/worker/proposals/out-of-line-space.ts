@@ -13,6 +13,8 @@ import { ask } from '../../../net/rpc/peers.ts';
  * sooner if half of its credit is used.
  */
 const ASK_MILLIS = 250;
+/** For this long, the credits are not looked at again, unless they run low or a scribe answers. */
+const TRUSTED_MILLIS = 50;
 /** The most disk space that a value needs in addition to its length, due to padding of the value and of blocks. */
 const OVERHEAD_BYTES = 12 * 1024;
 
@@ -46,6 +48,8 @@ export class OutOfLineSpace {
   readonly #parts: OutOfLineSpaceParts;
   readonly #credits = new WeakMap<BlobHolder, Credit>();
   #admittedBytes = 0;
+  /** Values pass without a look at each scribe's credit, up to this running total and this time. */
+  #trusted = { bytes: 0, until: 0 };
   #cancelRetry: (() => void) | null = null;
 
   constructor(parts: OutOfLineSpaceParts) {
@@ -55,10 +59,9 @@ export class OutOfLineSpace {
   /** Takes credit for a value of this length and returns null. If there is too little credit, returns the reason. */
   admit(length: number): string | null {
     const bytes = length + OVERHEAD_BYTES;
-    const { scribes, quorum } = this.#parts.voters();
-    const limits = scribes.map((scribe) => this.#renewed(scribe, bytes).limit);
-    if (limits.filter((limit) => this.#admittedBytes + bytes <= limit).length >= quorum) {
-      this.#admittedBytes += bytes;
+    const total = this.#admittedBytes + bytes;
+    if ((total <= this.#trusted.bytes && systemClock.now() < this.#trusted.until) || total <= this.#limitFor(bytes)) {
+      this.#admittedBytes = total;
       return null;
     }
     this.#cancelRetry ??= systemClock.setTimer(ASK_MILLIS, () => {
@@ -89,6 +92,16 @@ export class OutOfLineSpace {
     this.#cancelRetry = () => {};
   }
 
+  /** Returns the running total for which a quorum has room. `bytes` is the space that the next value needs. */
+  #limitFor(bytes: number): number {
+    const { scribes, quorum } = this.#parts.voters();
+    const credits = scribes.map((scribe) => this.#renewed(scribe, bytes));
+    const limit = credits.map((credit) => credit.limit).sort((one, other) => other - one)[quorum - 1] ?? 0;
+    const renewAt = Math.min(...credits.map((credit) => credit.renewAt));
+    this.#trusted = { bytes: Math.min(limit, renewAt), until: systemClock.now() + TRUSTED_MILLIS };
+    return limit;
+  }
+
   /**
    * Returns the scribe's current credit, and asks for new credit in the background if that is due. `bytes` is the
    * space that the next value needs.
@@ -103,6 +116,7 @@ export class OutOfLineSpace {
     const stored = admitted - this.#parts.pendingBytes();
     void ask(scribe, { kind: 'askSpace', bytes }, 'space')
       .then((space) => {
+        this.#trusted.until = 0;
         credit.spaceBytes = space.bytes;
         credit.limit = stored + space.bytes;
         if (space.bytes > 0) credit.renewAt = admitted + space.bytes / 2;

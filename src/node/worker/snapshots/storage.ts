@@ -9,7 +9,7 @@ import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
 import { SnapshotWriter } from '../../../net/rpc/snapshot-writer.ts';
-import { type Described, discardSnapshot, markVerified, storeSnapshot } from '../../../net/rpc/snapshots.ts';
+import { type Described, discardSnapshot, markVerifiedOn, storeSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Blocks } from '../../../wire/checked-blocks.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { retentionOf } from '../options.ts';
@@ -46,11 +46,10 @@ export class SnapshotStorage {
       // snapshot may refer to values that exist only in the log.
       // Null means that this worker has seen no out-of-line value in the log. The scribes already keep older values.
       const { lastOutOfLineEntry } = driver.tally;
-      if (lastOutOfLineEntry !== null)
-        await withPeers(options.access, scribes, signal, (links) =>
-          keepOutOfLineValues(links, quorum, lastOutOfLineEntry),
-        );
-      await markVerified(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
+      await withPeers(options.access, scribes, signal, async (links) => {
+        if (lastOutOfLineEntry !== null) await keepOutOfLineValues(links, quorum, lastOutOfLineEntry);
+        await markVerifiedOn(links, quorum, snapshot, retentionOf(options));
+      });
       return snapshot;
     } catch (error) {
       signal.throwIfAborted(); // the worker is stopping; the scribes will discard the unverified snapshot automatically
