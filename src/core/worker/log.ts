@@ -25,8 +25,8 @@ export class VolatileLog {
   #batches: (Batch | undefined)[] = [];
   #head = 0;
   /**
-   * Index of the last stub, which is a bulk batch without its content. A value up to `base.index` means that the log
-   * has no stub.
+   * The last index of the last stub, which is a batch without its content for a data blob. A value up to `base.index`
+   * means that the log has no stub.
    */
   #lastStub: Index = 0;
   /** Total size of all batches. */
@@ -49,7 +49,7 @@ export class VolatileLog {
     return this.terms.base;
   }
 
-  /** The last stub, or `base` if there is none. Later batches have their content, so they can be sent to a scribe. */
+  /** The end of the last stub, or `base` if there is none. Later batches are whole, so a scribe can be sent them. */
   get wholeAfter(): EntryId {
     return this.#lastStub > this.base.index ? this.terms.idAt(this.#lastStub) : this.base;
   }
@@ -71,7 +71,7 @@ export class VolatileLog {
     assert(batch.count > 0, 'a batch has at least one entry');
     this.terms.append(batch.count, batch.term);
     this.#batches.push(batch);
-    if (isStub(batch)) this.#lastStub = batch.firstIndex;
+    if (isStub(batch)) this.#lastStub = lastIndex(batch);
     this.#bytes += batch.bytes.length;
     this.#unappliedBytes += batch.bytes.length;
     this.#timestampMillis = Math.max(this.#timestampMillis, batch.timestampMillis);
@@ -88,7 +88,9 @@ export class VolatileLog {
     const last = this.#batches.at(-1);
     assert(last === undefined || lastIndex(last) === this.tail.index, 'a truncation never splits a batch');
     assert(this.#unappliedBytes >= 0, 'a truncation removes only unapplied bytes');
-    if (this.#lastStub >= from) this.#lastStub = this.between(this.base.index, from).findLast(isStub)?.firstIndex ?? 0;
+    if (this.#lastStub < from) return;
+    const stub = this.between(this.base.index, from).findLast(isStub);
+    this.#lastStub = stub === undefined ? 0 : lastIndex(stub);
   }
 
   /**

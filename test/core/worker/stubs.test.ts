@@ -58,6 +58,19 @@ test('R16: a leader that holds only a stub tells a lagging scribe to fetch the b
   assert.deepEqual([sent(effects, 'fetch').map(({ upTo }) => upTo), sent(effects, 'append')], [[at(2, 1)], []]);
 });
 
+test('R16: a lagging scribe is told to fetch up to the end of a head that has several commands', () => {
+  const bench = new Bench();
+  const head = { ...batch(2, 1), count: 3, place: STUB.place };
+  bench.append(1, at(0, 0), [batch(1, 1), head, { ...head, firstIndex: 5 }], 4);
+  const round = bench.campaign();
+  bench.probeReply('scribe:a', round, at(4, 1));
+  bench.probeReply('scribe:b', round, at(1, 1));
+  grant(bench, at(1, 1));
+  bench.acknowledge('scribe:a', at(5, 2));
+  const effects = bench.acknowledge('scribe:b', at(0, 0), at(1, 1));
+  assert.deepEqual(sent(effects, 'fetch')[0]?.upTo, at(4, 1));
+});
+
 test('R16: a worker that is sent an uncommitted stub again while it takes over does not lead', () => {
   const bench = learner(1);
   const asked = bench.receive('worker:v1', { kind: 'takeOver', term: 1, incarnation: 'v1', tail: at(2, 1) });
