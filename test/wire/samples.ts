@@ -2,7 +2,10 @@
 
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, ProbeReply } from '../../src/core/messages.ts';
+import type { Batch } from '../../src/core/types.ts';
+import { BodyWriter } from '../../src/node/worker/proposals/body-writer.ts';
 import {
+  type BatchPlace,
   BULK_HEADROOM_BYTES,
   encodeBatch,
   encodeBulkInPlace,
@@ -72,8 +75,24 @@ const head = new EntryWriter();
 head.append(Buffer.from('PUT a'));
 head.addPlace(0)({ dataBlob: 42, offset: 0, length: 7 });
 
+/** Builds a batch as a leader does, with one command for each of `values`. The body begins at `offset`. */
+export function batchWithBody(at: BatchPlace, dataBlob: number, offset: number, ...values: Uint8Array[]): Batch {
+  const entries = new EntryWriter();
+  const body = new BodyWriter(undefined, 4, 0, 0);
+  for (const value of values) {
+    const start = entries.byteLength;
+    entries.append(Buffer.from('PUT a'));
+    body.add(value, entries.addPlace(start));
+  }
+  return body.finish(entries, at, { dataBlob, offset, length: body.byteLength });
+}
+
+const WITH_BODY = batchWithBody(place(7, 44), 42, 4103, Buffer.alloc(4090, 'a photo'), Buffer.alloc(20, 'another'));
+
 /** One batch of each kind. */
 export const BATCHES = {
+  'command-with-body': WITH_BODY,
+  head: WITH_BODY.stub!,
   outOfLineValue: OUT_OF_LINE_VALUE,
   stub: OUT_OF_LINE_VALUE.stub!,
   'command-with-out-of-line-value': encodeBatch({

@@ -132,7 +132,7 @@ export function encodeBulkInPlace(at: BatchPlace, place: DataBlobRange, content:
 }
 
 function finishBulk(batch: Batch, place: DataBlobRange): Batch {
-  putBulkHead(batchSection(batch.bytes), place);
+  putBulkHead(batch.bytes.subarray(BATCH_HEADER_BYTES), place);
   finishBatch(batch.bytes, batch);
   return Object.assign(batch, { place });
 }

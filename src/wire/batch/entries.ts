@@ -32,7 +32,7 @@ const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** Where the out-of-line value of a command lies. */
 export interface ValuePlace extends DataBlobRange {
-  /** True if the leader has written the batch's time into the value. See `OutOfLinePolicy.timeOffset`. */
+  /** True if the leader has written the batch's time into the value. See `BodyPolicy.timeOffset`. */
   readonly isTimed?: boolean;
 }
 
