@@ -21,6 +21,7 @@ import { PeriodicTask } from '../base/periodic-task.ts';
 import { randomHex } from '../base/random.ts';
 import { retry } from '../base/shortage.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
+import type { Shortcut } from '../net/links/links.ts';
 import { serversAt } from '../net/name-lookup.ts';
 import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-port.ts';
@@ -82,7 +83,7 @@ export interface WorkerPlace extends Place {
   readonly scribes: readonly string[];
   /** The scribe's directory, if the process has a scribe. */
   readonly directory?: string | undefined;
-  readonly ownScribe?: () => ScribeNode['shortcut'] | undefined;
+  readonly ownScribe?: () => Shortcut | undefined;
 }
 
 /** The directory of the scribe, and the caller's function that starts the scribe. */

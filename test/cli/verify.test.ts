@@ -26,11 +26,13 @@ const firstSegmentIn = (directory: string): string =>
 test('`verify --dir`', async (context) => {
   const rig = await startRig(context);
   const worker = await rig.startWorker('w', { ...WORKER, flushing: { flushBytes: 64 * 1024, flushMillis: 100 } });
-  const log = new NamedLogs(worker).log('orders');
+  const logs = new NamedLogs(worker);
+  const log = logs.log('orders');
   const directory = rig.pathOf('s0');
   const blobs = join(directory, 'blobs');
   await log.append(randomBytes(100_000));
-  await log.append(randomBytes(1000));
+  // Tiny appends to many logs go to the tails, whose flush makes a file.
+  await Promise.all(Array.from({ length: 20 }, (_, at) => logs.log(`tiny-${at}`).append(randomBytes(1000))));
   const flushed = await until('a flush', () => readdirSync(blobs).find((name) => DATA_BLOB.test(name)));
   const saved = () => readdirSync(blobs).includes('CATALOG') && readFileSync(join(blobs, 'CATALOG'));
   const id = Buffer.alloc(8);

@@ -16,6 +16,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
+import { appendToTail } from './local-logs.ts';
 import { MemoryDataBlobs } from './memory-data-blobs.ts';
 
 export class FlushedLogs {
@@ -24,6 +25,7 @@ export class FlushedLogs {
   readonly dataBlobs = new MemoryDataBlobs();
   readonly logs: NamedLogs;
   readonly sender: Sender;
+  readonly #propose: LogService['propose'];
   flusher: Flusher;
   cold: ColdTier | null = null;
   isClusterStopping = false;
@@ -38,7 +40,7 @@ export class FlushedLogs {
     systemClock.now = () => this.now;
     systemClock.wallMillis = () => this.now;
     systemClock.setTimer = (millis, callback) => {
-      const timer = { at: this.now + millis, callback };
+      const timer = { at: this.now + Math.ceil(millis), callback };
       this.#timers.add(timer);
       return () => this.#timers.delete(timer);
     };
@@ -55,11 +57,17 @@ export class FlushedLogs {
     };
     this.logs = new NamedLogs(service as LogService);
     this.sender = new Sender(service as LogService, {});
+    this.#propose = service.propose!;
     this.#flushBytes = flushBytes;
     this.flusher = this.#newFlusher();
   }
 
   readonly ask = async (query: Uint8Array): Promise<Uint8Array> => new Uint8Array(this.#machine.read(query));
+
+  /** Appends as a state machine's events and scattered tiny appends do. */
+  async appendToTail(log: string, ...records: Uint8Array[]): Promise<void> {
+    await this.#propose(appendToTail(log, records));
+  }
 
   get catalog(): ReturnType<typeof decodeCatalog> {
     return decodeCatalog(this.#machine.read(encodeCatalogQuery()));

@@ -7,6 +7,7 @@
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { Sender } from '../../../src/apps/logs/client/sender.ts';
 import { GROUP_QUERY } from '../../../src/apps/logs/format/groups.ts';
+import { encodeOperation, OPERATION } from '../../../src/apps/logs/format/operations.ts';
 import { QUERY } from '../../../src/apps/logs/format/queries.ts';
 import type { LogHost } from '../../../src/apps/logs/server/host.ts';
 import { LogServer } from '../../../src/apps/logs/server/server.ts';
@@ -21,6 +22,10 @@ import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-con
 import type { StateMachineFactory } from '../../../src/node/machine/contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { MemoryDataBlobs } from './memory-data-blobs.ts';
+
+/** Returns a command that has its records inside, so that they go to the log's tail. */
+export const appendToTail = (log: string, records: readonly Uint8Array[]): Uint8Array =>
+  encodeOperation({ kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records });
 
 export class LocalLogs {
   readonly #create: StateMachineFactory;
@@ -73,6 +78,7 @@ export class LocalLogs {
       dataBlobs: this.dataBlobs,
       flushing: flushThresholdsOf(undefined),
       isLeader: () => false,
+      resumeWrites() {},
       loggedMillis: () => this.now,
       setLoggedTimer: systemClock.setTimer,
       logger: silentLogger,

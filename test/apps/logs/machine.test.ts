@@ -148,7 +148,7 @@ test('an out-of-line value is refused unless it holds exactly the records that i
   append(record);
   assert.throws(() => append(record, true), /not JSON/);
   assert.throws(() => append(record.with(0, 0)), /do not have the declared size/);
-  assert.throws(() => append(record.with(0, 2)), /ends inside/);
+  assert.throws(() => append(record.with(0, 2)), /do not have the declared size/);
   assert.throws(() => append(record.with(5, 1)), /must have the time 0/);
   assert.throws(() => append(Buffer.concat([record, record])), /extra bytes after its last record/);
 });

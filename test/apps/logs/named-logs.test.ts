@@ -43,7 +43,7 @@ test('concurrent appends share one command, up to the limits of a command', asyn
   await appendTo(2500, 1000);
   assert.equal(local.index, 6, 'one command has at most 1 MiB');
   await appendTo(5, 0.4 * MEBIBYTE);
-  assert.equal(local.index, 6 + 2 * 3, '1 MiB includes the out-of-line value, a separate entry');
+  assert.equal(local.index, 9, '1 MiB includes the out-of-line value');
 });
 
 test('only the writer that acquired a log last can change it, even after the log is deleted', async () => {

@@ -105,13 +105,16 @@ test('a chain of appends with `at` does not continue behind the record of a riva
   );
 });
 
-test('a burst of small appends goes out of line as one value, and a trickle stays in the tail', async () => {
+test('appends of any size stay out of the tails, unless they are tiny and scattered over many logs', async () => {
   const local = new LocalLogs();
   const log = local.logs.log('orders');
   const tailBytes = (): number => decodeCatalog(local.ask(encodeCatalogQuery())).tailBytes;
   await Promise.all(Array.from({ length: 100 }, () => log.append(Buffer.alloc(1000))));
   assert.equal(tailBytes(), 0);
   await log.append(Buffer.alloc(1000));
+  for (let other = 1; other < 8; other++) await local.logs.log(`other-${other}`).append(Buffer.alloc(1000));
+  assert.equal(tailBytes(), 0);
+  await Promise.all([local.logs.log('ninth').append(Buffer.alloc(1000)), log.append(Buffer.alloc(5000))]);
   assert.equal(tailBytes(), 1012);
 });
 

@@ -43,7 +43,7 @@ const sizes = fc.array(
   { minLength: 1, maxLength: 9 },
 );
 const step = fc.oneof(
-  { weight: 12, arbitrary: fc.record({ kind: fc.constant('append'), name, sizes }) },
+  { weight: 12, arbitrary: fc.record({ kind: fc.constant('append'), name, sizes, isForTail: fc.boolean() }) },
   { weight: 8, arbitrary: fc.record({ kind: fc.constant('pass'), millis: fc.constantFrom(0, 3, 20, 150, 1200) }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('read'), name, at: fc.nat(), limit: fc.nat(20) }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('trim'), name, count: fc.nat(8) }) },
@@ -74,7 +74,8 @@ test('logs keep their records and free unused data blobs under random faults', a
           const expected = model.get(step.name)!;
           if (step.kind === 'append') {
             const texts = step.sizes.map((size, at) => `${world.index}.${at}`.padEnd(size, '-').slice(0, size));
-            await log.appendBatch(texts.map((text) => Buffer.from(text)));
+            const records = texts.map((text) => Buffer.from(text));
+            await (step.isForTail ? world.appendToTail(step.name, ...records) : log.appendBatch(records));
             for (const text of texts)
               expected.records.push({ index: expected.next++, timestampMillis: world.now, text });
           } else if (step.kind === 'trim') {
@@ -180,7 +181,7 @@ describe('appends of a few KiB', () => {
   test('bypass the tails when spread over many logs, and are merged later', async (context) => {
     const world = new FlushedLogs(context, 8 * 2 ** 20);
     await appendTo(world, 750, 9);
-    assert.ok(world.catalog.tailBytes < world.catalog.storedBytes / 8);
+    assert.equal(world.catalog.tailBytes, 0);
     await world.pass(5000);
     const query = encodeRead({ log: '7', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
     assert.ok(decodeFlushedPage(await world.ask(query))!.extents.length <= 2);
@@ -188,14 +189,6 @@ describe('appends of a few KiB', () => {
       (await readAll(world.logs.log('7'))).map(({ text }) => text),
       Array.from({ length: 9 }, (_, round) => recordOf(7, round).toString()),
     );
-    for (let log = 0; log < 12; log++) await world.logs.log(`quiet-${log}`).append(recordOf(log, 0));
-    assert.ok(world.catalog.tailBytes > 0);
-  });
-
-  test('stay in memory for followers when they go to few logs', async (context) => {
-    const world = new FlushedLogs(context, 8 * 2 ** 20);
-    await appendTo(world, 100, 10);
-    assert.equal(world.catalog.tailBytes, world.catalog.storedBytes);
   });
 
   test('are held back while merging is far behind, but only for a few data blobs', async (context) => {
@@ -216,8 +209,9 @@ describe('appends of a few KiB', () => {
 
 test('a log with very many extents is flushed after a restore from a snapshot', async (context) => {
   const world = new FlushedLogs(context, 8 * 2 ** 20);
-  const texts = Array.from({ length: 500 }, (_, at) => `${at}`.padEnd(at % 2 === 0 ? 9 : 17_000));
-  await Promise.all(texts.map((text) => world.logs.log('a').append(Buffer.from(text))));
+  const texts = Array.from({ length: 500 }, (_, at) => `${at}`.padEnd(9));
+  for (const [at, text] of texts.entries())
+    await (at % 2 === 0 ? world.appendToTail('a', Buffer.from(text)) : world.logs.log('a').append(Buffer.from(text)));
   world.failOver();
   await world.pass(5000);
   assert.equal(world.catalog.tailBytes, 0);
@@ -294,7 +288,7 @@ test('a retention that is lifted while the leader reads a data blob drops nothin
 
 test('a move is ignored if it contradicts the log or its data blob is outdated', async (context) => {
   const world = new FlushedLogs(context, 16 * 1024);
-  await world.logs.log('a').appendBatch(Array(3).fill(Buffer.alloc(8)));
+  await world.appendToTail('a', ...Array(3).fill(Buffer.alloc(8)));
   const open = async (): Promise<number> => await world.sender.ask({ kind: TIER_OPERATION.openDataBlob });
   const commit = (dataBlob: number, move: Move) =>
     world.sender.send({ kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [move] });
@@ -347,7 +341,7 @@ test('the flusher logs no warning when it fails because its worker stops', async
   world.dataBlobs.disturb = () => {
     throw new ScriptoriumError('CLOSED', 'the worker was stopped');
   };
-  await world.logs.log('a').append(Buffer.alloc(4000));
+  await world.appendToTail('a', Buffer.alloc(4000));
   await world.pass(500);
   assert.match(String(world.flusher.error), /^flushing: the worker was stopped/);
   assert.equal(warn.mock.callCount(), 0);
@@ -388,7 +382,7 @@ test('failures of data blobs', async (context) => {
   const log = world.logs.log('a');
   await context.test('a flusher that cannot write reports the cause', async () => {
     world.dataBlobs.disturb = (call) => assert.notEqual(call, 'write', 'the disks are full');
-    await log.append(Buffer.alloc(4000));
+    await world.appendToTail('a', Buffer.alloc(4000));
     await world.pass(500);
     assert.match(String(world.flusher.error), /^flushing: the disks are full/);
     assert.match(String(world.flusher.admit(1)), /the disks are full/);
@@ -449,7 +443,7 @@ describe('full disks', () => {
     while (world.catalog.dataBlobs.length < 40) {
       // Each data blob just fits, so the small extents are never merged.
       world.dataBlobs.capacityBytes += FLUSH_BYTES;
-      await Promise.all(LOGS.map((name) => world.logs.log(name).append(Buffer.alloc(FLUSH_BYTES / 16 - 12))));
+      await Promise.all(LOGS.map((name) => world.appendToTail(name, Buffer.alloc(FLUSH_BYTES / 16 - 12))));
       await world.pass(200);
     }
     return world;
@@ -476,10 +470,7 @@ describe('full disks', () => {
     const world = new FlushedLogs(context, FLUSH_BYTES);
     for (let round = 0; round < 20; round++) {
       // These extents are too large to be merged, and their waste is too little for ordinary compaction.
-      await Promise.all([
-        world.logs.log('a').append(Buffer.alloc(3000)),
-        world.logs.log('b').append(Buffer.alloc(1100)),
-      ]);
+      await Promise.all([world.appendToTail('a', Buffer.alloc(3000)), world.appendToTail('b', Buffer.alloc(1100))]);
       await world.pass(200);
     }
     await world.logs.log('b').delete();
@@ -518,7 +509,7 @@ describe('eviction', () => {
     await it.pass(2000);
     assert.equal(reads, 1);
     for (let round = 0; round < 5; round++) {
-      await it.logs.log('new').appendBatch(Array(32).fill(Buffer.alloc(116)));
+      await it.appendToTail('new', ...Array(32).fill(Buffer.alloc(116)));
       await it.pass(200);
       assert.equal(it.catalog.tailBytes, 0);
     }
@@ -705,8 +696,8 @@ describe('a reader with read tokens', () => {
 
 test('a flush copes with a large record in one log and 9 MB of tiny ones in another', async (context) => {
   const world = new FlushedLogs(context, 16 * 2 ** 20);
-  await world.logs.log('a').append(Buffer.alloc(4096));
-  for (let count = 0; count < 10; count++) await world.logs.log('m').appendBatch(Array(4500).fill(Buffer.alloc(200)));
+  await world.appendToTail('a', Buffer.alloc(4096));
+  for (let count = 0; count < 10; count++) await world.appendToTail('m', ...Array(4500).fill(Buffer.alloc(200)));
   await world.pass(3000);
   assert.deepEqual([world.catalog.tailBytes, world.flusher.error], [0, null]);
 });

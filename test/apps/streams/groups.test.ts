@@ -6,6 +6,7 @@ import type { ConsumerGroup } from '../../../src/apps/logs/client/consumer-group
 import { parseDeadLetter } from '../../../src/apps/logs/format/dead-letter.ts';
 import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import type { LocalLogs } from '../logs/local-logs.ts';
+import { appendToTail } from '../logs/local-logs.ts';
 import { JSON_TYPE, localStreams, TEXT } from './local-streams.ts';
 
 const MIB = 2 ** 20;
@@ -84,7 +85,8 @@ test('forks and dead letters wait while too many records are in memory', async (
   const tailBytes = () => decodeCatalog(local.ask(encodeCatalogQuery())).tailBytes;
   await ask('PUT', 'jobs', TEXT, 'job');
   await ask('PUT', 'source', TEXT);
-  for (let left = 256; left > 0; left--) await ask('POST', 'source', TEXT, 'x'.repeat(8192));
+  const records = Array(256).fill(Buffer.alloc(8192, 'x'));
+  for (const at of [0, 64, 128, 192]) local.apply(appendToTail('source', records.slice(at, at + 64)));
   for (let number = 1; number < 32; number++) await fork(`fork${number}`);
   const bytes = tailBytes();
   const index = local.index;

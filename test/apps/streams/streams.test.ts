@@ -242,9 +242,9 @@ test('an append that fails in the log', async (context) => {
   await ask('PUT', 's', TEXT);
   const { propose } = local.service;
   const failOnce = (code: 'SESSION_EXPIRED' | 'NO_LEADER'): void => {
-    local.service.propose = async (command) => {
+    local.service.propose = async (command, options) => {
       local.service.propose = propose;
-      if (code === 'SESSION_EXPIRED') await propose(command);
+      if (code === 'SESSION_EXPIRED') await propose(command, options);
       throw new ScriptoriumError(code, 'as the test wants');
     };
   };

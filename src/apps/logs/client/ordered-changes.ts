@@ -290,7 +290,7 @@ class Lane {
     const isFull = newest?.flight === null && newest.bytes + bytes > this.#enoughBytes;
     if (isFull || !isAppend(operation) || !change?.gathers(operation, isLinked, isPlainLog)) {
       // A burst that has filled one change will probably fill the next.
-      const isBurst = isSameTick && isFull && bytes < GATHERED_BYTES.max;
+      const isBurst = isSameTick && isFull && bytes > 0 && bytes < GATHERED_BYTES.max;
       if (isBurst) this.#sendEarly();
       change = new Change(this, operation, isBurst ? Math.max(bytes, this.#enoughBytes) : bytes);
       change.isFirstInTick = !isSameTick;

@@ -8,7 +8,7 @@
  */
 
 /** Larger appends never go to a tail. */
-const MAX_TINY_BYTES = 16 * 1024;
+const MAX_TINY_BYTES = 4 * 1024;
 /** Tiny appends count as scattered while the last window of them has gone to more logs than this. */
 const MAX_LOGS = 8;
 const WINDOW_APPENDS = 256;

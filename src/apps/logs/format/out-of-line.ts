@@ -1,8 +1,8 @@
 /**
  * How an append to a named log carries its records. There are two forms:
  *
- * - Inline, for a worker's own appends and for tiny appends to very many logs (../client/scatter.ts). The operation has
- *   `u32 count`, and `u32 length, bytes` for each record.
+ * - Inline, for tiny appends to very many logs (../client/scatter.ts). The operation has `u32 count`, and
+ *   `u32 length, bytes` for each record.
  * - Out of line, for all other appends. The records are stored in the command's out-of-line value, in the format of
  *   records.ts, with each timestamp set to 0. The operation has OUT_OF_LINE in place of the count, and then an
  *   `OutOfLineRecords`.

@@ -265,6 +265,7 @@ export class LocalWorker {
       barrier: async () => {},
       read: readApplied,
       readApplied,
+      readHint: readApplied,
       resumeWrites() {},
       coldTier: () => null,
       openDataBlobs: () => ({

@@ -140,7 +140,8 @@ export class Ledger {
     // Make sure that the ledger knows that the data blob is open. The ledger may have missed the opening, if a
     // different state machine was running at that time.
     this.openForOutOfLineValues(dataBlob, index);
-    this.#outOfLineBytes = offset + length;
+    // The pieces of a large value lie before the body of their batch, whichever command comes first.
+    this.#outOfLineBytes = Math.max(this.#outOfLineBytes, offset + length);
     this.hasBodies ||= isTimed === true;
     const known = this.#dataBlobs.get(dataBlob);
     if (known === undefined) return;
