@@ -1,6 +1,7 @@
 /** The mutants of the whole-system simulation: bugs in the code around the log, at least one for each guarantee. */
 
 import type { Patch } from '../mutants/patched-core.ts';
+import { BODY_MUTANTS } from './body-scenario.ts';
 import { BURST_MUTANTS } from './burst-scenario.ts';
 import { CATCH_UP_MUTANTS } from './catch-up-scenarios.ts';
 import { CHUNK_MUTANTS } from './chunk-scenarios.ts';
@@ -47,6 +48,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...EPOCH_MUTANTS,
   ...QUEUE_MUTANTS,
   ...BURST_MUTANTS,
+  ...BODY_MUTANTS,
   ...TIMER_MUTANTS,
   ...ROLLBACK_MUTANTS,
   ...TYPED_DEPLOY_MUTANTS,
@@ -241,8 +243,8 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [
       {
         file: 'apps/logs/server/tiers/data-blob-builder.js',
-        find: 'await this.#store(dataBlob);',
-        replace: 'this.#store(dataBlob).catch(() => {});',
+        find: 'await this.#host.dataBlobs.write(dataBlob, contents, this.#compactions.length > 0, pace);',
+        replace: 'this.#host.dataBlobs.write(dataBlob, contents, this.#compactions.length > 0, pace).catch(() => {});',
       },
     ],
   },

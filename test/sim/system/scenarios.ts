@@ -7,6 +7,7 @@ import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedDataBlobs, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
+import { bodies } from './body-scenario.ts';
 import { bursts } from './burst-scenario.ts';
 import { busyDataBlobs, missedDataBlobs, slowNewcomer } from './catch-up-scenarios.ts';
 import { chunkedSnapshots, chunksOnSmallDisks, copiedChunks } from './chunk-scenarios.ts';
@@ -580,6 +581,7 @@ export const SCENARIOS = {
   slowCopiers,
   heldLogs,
   logContract,
+  bodies,
   gatheredLog,
   idleWorkers,
   placedShard,

@@ -29,6 +29,8 @@ const SEEDS: Partial<Record<ScenarioName, number>> = {
   copiedChunks: 2,
   busySmallState: 2,
   lostObjects: 2,
+  // Records in the bodies of batches.
+  bodies: 4,
   // Deploys after a rough start.
   roughStarts: 4,
 };

@@ -13,7 +13,7 @@ const PIECE = 6;
 /** Whether a batch carries bytes of a data blob. */
 export const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === PIECE || hasBody(bytes);
 
-const segmentName = (segment: number): string => `segment-${segment.toString(16).padStart(16, '0')}.log`;
+export const segmentName = (segment: number): string => `segment-${segment.toString(16).padStart(16, '0')}.log`;
 
 export class Logs extends Map<number, Log> {
   of(sublog: number): Log {
