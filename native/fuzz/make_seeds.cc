@@ -64,6 +64,8 @@ void WriteSummary() {
   footer.Note(RecordType::kHardState, 0, EncodeHardState({2, Incarnation(7)}), 9000);
   footer.Note(RecordType::kBatch, 0, second, 12288 + 88);
   for (const Bytes& payload : footer.Payloads()) Write("segment_summary_fuzz", "footer", 0, payload);
+  footer.Note(RecordType::kBatch, 0, MakeBatchWithBody(2, 5, 2, 4103, 300), 16384 + 88);
+  for (const Bytes& payload : footer.Payloads()) Write("segment_summary_fuzz", "footer-with-body", 0, payload);
   SublogBase base;
   base.log_start = {3, 1};
   base.tail = {9, 4};
@@ -88,6 +90,11 @@ void WriteLink() {
     bytes.insert(bytes.end(), frame.begin(), frame.end());
   }
   Write("link_fuzz", "appends", 30, bytes);
+  const Bytes frame = MakeAppend(2, 4, 4, MakeBatchWithBody(2, 5, 2, 0, 300));
+  const FrameHeader header(Opcode::kBinary, frame.size(), false);
+  bytes.assign(header.bytes().begin(), header.bytes().end());
+  bytes.insert(bytes.end(), frame.begin(), frame.end());
+  Write("link_fuzz", "with-body", 30, bytes);
 }
 
 void WriteBlobReads() {
@@ -108,6 +115,7 @@ int main(int count, char** given) {
   folder = given[1];
   Write("batch_fuzz", "three-entries", 1, MakeBatch(7, 2, 5, 3, 20));
   Write("batch_fuzz", "no-op", 0, MakeBatch(0, 1, 1, 1, 0, 0));
+  Write("batch_fuzz", "with-body", 1, MakeBatchWithBody(2, 5, 2, 4103, 300));
   Write("identity_fuzz", "identity", 1, EncodeIdentity(MakeIdentity()));
   WriteBlobReads();
   WriteBlock();

@@ -227,6 +227,26 @@ TEST("a batch that names a sublog is refused, and only its own link is handed ba
   CHECK_EQUAL(scribe.Tail(3), 1u);
 }
 
+TEST("an append that is offered from memory passes the same checks, and is acknowledged on the link") {
+  Scribe scribe(RingIsHere() ? WriteMode::kRing : WriteMode::kDataSync);
+  const Shard shard(scribe, 0);
+  Leader leader(shard);
+  const Bytes batch = MakeBatchWithBody(1, 2, 1, 0, 300);
+  Bytes head(batch.begin(), batch.begin() + ParseBatch(batch).value().body.head_bytes);
+  CHECK(MakeStub(head));
+  CHECK(!scribe.fast_path.Offer(0, MakeAppend(1, 1, 1, head)));
+  CHECK(!scribe.fast_path.Offer(0, MakeAppend(2, 1, 1, batch)));
+  CHECK(!scribe.fast_path.Offer(5, MakeAppend(1, 1, 1, batch)));
+  CHECK(scribe.fast_path.Offer(0, MakeAppend(1, 1, 1, batch)));
+  CHECK_EQUAL(leader.NextDurable(), 2u);
+  CHECK(!scribe.fast_path.Offer(0, MakeAppend(1, 1, 1, batch)));
+  leader.Send(3);
+  CHECK_EQUAL(leader.NextDurable(), 3u);
+  CHECK(!scribe.fast_path.Revoke(0).was_handed_back);
+  CHECK(!scribe.fast_path.Offer(0, MakeAppend(1, 3, 1, MakeBatchWithBody(1, 4, 1, 300, 300))));
+  CHECK_EQUAL(scribe.Tail(), 3u);
+}
+
 TEST("R4 R14: busy sublogs all advance, while the grant of another sublog ends and begins again and again") {
   for (const WriteMode mode : {WriteMode::kRing, WriteMode::kDataSync}) {
     if (mode == WriteMode::kRing && !RingIsHere()) continue;

@@ -76,6 +76,23 @@ std::unique_ptr<FaultFileSystem> BuildExtended() {
   return disk.AfterRestart();
 }
 
+// Covers batches with a body in the footer of a full segment, and in the open segment. One of them was truncated.
+std::unique_ptr<FaultFileSystem> BuildWithBodies() {
+  FaultFileSystem disk(2026);
+  CHECK_OK(Journal::Format(disk, TinyFormat()));
+  Recorder recorder;
+  const auto journal = std::move(Journal::Open(disk, TinyOpen(), recorder).value());
+  CHECK_OK(journal->Append(MakeBatchWithBody(1, 1, 2, 0, 300)).status());
+  CHECK_OK(journal->Append(MakeBatchWithBody(1, 3, 1, 300, 5000)).status());
+  CHECK_OK(journal->TruncateSuffix(0, 3).status());
+  for (uint32_t at = 0; at < 2; ++at) {
+    CHECK(journal->Drive(true));
+    CHECK_OK(journal->Append(MakeBatchWithBody(2, 3 + at, 1, 300 + 30000 * at, 30000)).status());
+  }
+  CHECK_OK(journal->Close());
+  return disk.AfterRestart();
+}
+
 Bytes Golden(const std::string& name) {
   std::ifstream in(kGolden + name, std::ios::binary);
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
@@ -110,4 +127,24 @@ TEST("a scribe's journal matches the golden files of format version 2") { CHECK_
 
 TEST("an embedded log matches the golden files of format version 3") {
   CHECK_EQUAL(Compare(BuildExtended(), "v3/"), 4);
+}
+
+TEST("a journal with bodies matches its golden files, and knows the places of the bodies after a restart") {
+  const std::unique_ptr<FaultFileSystem> disk = BuildWithBodies();
+  CHECK_EQUAL(Compare(disk, "bodies/"), 4);
+  Recorder recorder;
+  const auto journal = std::move(Journal::Open(*disk, TinyOpen(), recorder).value());
+  std::string places;
+  for (const auto& [entry, last_index, body] : journal->FindBulk(0, 1, 9, 9)) {
+    for (const uint64_t field : std::initializer_list<uint64_t>{last_index, entry.segment, body.offset, body.length}) {
+      places += std::to_string(field) + " ";
+    }
+    const Result<ReadPlan> plan = journal->PlanRead(0, last_index, 1, true);
+    CHECK_OK(plan.status());
+    Bytes head(plan.value().bytes);
+    CHECK_OK(journal->Read(plan.value(), head.data()));
+    CHECK(head.size() == body.head_bytes && ParseBatch(head).ok());
+  }
+  CHECK(places == "2 1 0 300 3 1 300 30000 4 2 30300 30000 ");
+  CHECK_OK(journal->Close());
 }

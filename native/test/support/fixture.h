@@ -46,6 +46,26 @@ inline Bytes MakeBatch(uint64_t sublog, uint64_t term, uint64_t first_index, uin
   return bytes;
 }
 
+// Builds a batch with a body of `body_bytes`, for the offset `offset` of data blob 7. Its entries are those of
+// MakeBatch(). The checksums of the body's parts are left 0, because only the readers of a data blob look at them.
+inline Bytes MakeBatchWithBody(uint64_t term, uint64_t first_index, uint32_t count, uint32_t offset,
+                               uint32_t body_bytes) {
+  Bytes bytes = MakeBatch(0, term, first_index, count, 10, kBatchWithBody);
+  const auto entries_bytes = static_cast<uint32_t>(bytes.size() - 56);
+  bytes.insert(bytes.begin() + 56, 24, 0);
+  Store<uint64_t>(&bytes[60], 7);
+  Store<uint32_t>(&bytes[68], offset);
+  Store<uint32_t>(&bytes[72], body_bytes);
+  Store<uint32_t>(&bytes[76], entries_bytes);
+  Store<uint32_t>(&bytes[56], Crc32c(&bytes[60], bytes.size() - 60));
+  bytes.insert(bytes.end(), body_bytes, static_cast<uint8_t>(first_index));
+  bytes.insert(bytes.end(), (body_bytes + 4095) / 4096 * 4, 0);
+  Store<uint32_t>(&bytes[44], static_cast<uint32_t>(bytes.size() - 56));
+  Store<uint32_t>(&bytes[48], Crc32c(&bytes[56], bytes.size() - 56));
+  Store<uint32_t>(&bytes[52], Crc32c(bytes.data(), 52));
+  return bytes;
+}
+
 inline Identity MakeIdentity() {
   Identity identity;
   identity.cluster_id.fill(0xc1);

@@ -102,8 +102,8 @@ class Rolling {
   }
 }
 
-/** Release 0.3.0. */
-const PREVIOUS = 'c28458b5';
+/** Release 0.4.0. */
+const PREVIOUS = '70386bbfc';
 
 const SMALL_DATA_BLOBS = ['--flushing', JSON.stringify({ flushBytes: 64 * 1024, flushMillis: 1000 })];
 const MACHINES: Readonly<Record<string, { options: ClusterOptions; workload(): Workload }>> = {
@@ -120,15 +120,6 @@ async function load(name: string, compiled: string): Promise<Build> {
   const importOf = (file: string) => import(pathToFileURL(join(compiled, file)).href);
   const program = join(compiled, 'cli', 'main.js');
   return { name, program, main: await importOf('index.js'), logs: await importOf('logs.js') };
-}
-
-/** The old version has no holds, and does not know the query with which the new `log trim` looks for them. */
-async function trimOnOldWorkers(rolling: Rolling, { logs, client }: Caller, current: Version): Promise<void> {
-  const log = new logs.NamedLogs(client).log('trimmed');
-  await log.appendBatch(['a', 'b', 'c'].map((text) => Buffer.from(text)));
-  await log.setCursor('reader', 1);
-  const { code, stdout, stderr } = await rolling.run(current, 'log', 'trim', 'trimmed', '--through', '2');
-  assert.deepEqual([code, stdout], [0, 'dropped 2 records; trimmed begins at 3\n'], stderr);
 }
 
 async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
@@ -156,7 +147,6 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
       for (const id of ids) await rolling.restart(id, version);
     };
     await load.more();
-    if (machine === 'logs') await trimOnOldWorkers(rolling, callers[0]!, current);
     await rolling.setArchive(true);
     await change(current, 'a', 'w2');
     await rolling.bothLead('w1', 'w2');

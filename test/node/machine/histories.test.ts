@@ -17,7 +17,7 @@ import { type History, MACHINES, step } from './histories.ts';
 
 function assertSame(machine: StateMachine, steps: readonly string[], first: number): void {
   for (const [count, expected] of steps.entries()) {
-    const found = step(machine, Buffer.from(expected.split(' ')[0]!, 'base64'), first + count);
+    const found = step(machine, expected.split(' ')[0]!, first + count);
     assert.equal(found, expected, `entry ${first + count} is answered differently: that needs a new version`);
   }
 }

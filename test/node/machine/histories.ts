@@ -26,7 +26,10 @@ import { Random } from '../../../src/tools/stress/random.ts';
 import bank from '../../apps/typed/runtime/bank.ts';
 import { ROOT } from '../../harness/root.ts';
 
-/** All bytes are in base64. A step is a command and its result, with a space between them. */
+/**
+ * All bytes are in base64. A step is a command and its result, with a space between them. A command with an out-of-line
+ * value is followed by a colon and the value's place.
+ */
 export interface History {
   readonly before: readonly string[];
   readonly snapshot: readonly string[];
@@ -42,6 +45,7 @@ const PLACEMENT = { position: 1, shards: 2, memoryBytes: 2 ** 26 };
 const HOLD_STEPS = [STEPS - 5, STEPS + 5];
 const RETRY_STEPS = [STEPS - 2, STEPS + 3];
 const MARKED_STEPS = [STEPS - 1, STEPS + 4];
+const BODY_STEPS = [STEPS - 11, STEPS - 10, STEPS + 8, STEPS + 9, STEPS + 10];
 
 const DELIVERY_STEPS = [STEPS - 1, STEPS + 1, STEPS + 2, STEPS + 3];
 
@@ -248,16 +252,33 @@ export const MACHINES = [
 
 const encoded = (bytes: Uint8Array = new Uint8Array(0)): string => Buffer.from(bytes).toString('base64');
 
-export function step(machine: StateMachine, command: Uint8Array, index: number): string {
-  return `${encoded(command)} ${encoded(machine.apply(command, new Entry(index, 1, index * STEP_MILLIS)))}`;
+/** Applies the first part of a step, and returns the whole step. */
+export function step(machine: StateMachine, given: string, index: number): string {
+  const [command, place] = given.split(':');
+  const [dataBlob, offset, length] = place?.split(',').map(Number) ?? [];
+  const value =
+    place === undefined ? undefined : { dataBlob: dataBlob!, offset: offset!, length: length!, isTimed: true };
+  const entry = new Entry(index, 1, index * STEP_MILLIS, value);
+  return `${given} ${encoded(machine.apply(Buffer.from(command!, 'base64'), entry))}`;
+}
+
+/** Appends in the bodies of batches. An extent grows before the snapshot and after it, and ends at another log's. */
+function bodyStep(index: number): string {
+  const position = BODY_STEPS.indexOf(index);
+  const records = { offset: 0, isJson: false, runs: [{ count: 2, bytes: 100 }] };
+  const log = position === 3 ? 'other-bodies' : 'bodies';
+  const command = encodeOperation({ kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records });
+  return `${encoded(command)}:${BODY_STEPS[0]},${100 * position},100`;
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   for (const { path, create, command } of MACHINES.filter((one) => !existsSync(one.path))) {
     const machine = create();
     const random = new Random(1);
+    const given = (index: number): string =>
+      command === logsCommand && BODY_STEPS.includes(index) ? bodyStep(index) : encoded(command(random, index));
     const steps = (first: number): string[] =>
-      Array.from({ length: STEPS }, (_, count) => step(machine, command(random, first + count), first + count));
+      Array.from({ length: STEPS }, (_, count) => step(machine, given(first + count), first + count));
     const before = steps(1);
     const snapshot = Array.from(machine.snapshot?.() ?? [], (piece) => encoded(piece));
     mkdirSync(dirname(path), { recursive: true });

@@ -21,6 +21,7 @@ import { ManualClock } from '../../harness/manual-clock.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { type FastPathEffects, intactBatches, SteppedFastPath } from '../../sim/stepped-fast-path.ts';
 import { freshJournal, IDENTITY } from '../../storage/temporary.ts';
+import { batchWithBody } from '../../wire/samples.ts';
 
 const ROUNDS = 6000;
 const APPEND_HEAD_BYTES = 89;
@@ -151,9 +152,13 @@ function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
       entries.append(new Uint8Array(random.integer(0, 9)), entry === 0 && random.integer(0, 2) === 0 ? call : null);
     const { section } = entries.take();
     const isNoop = random.integer(0, 40) === 0;
-    const batch = isNoop
+    let batch = isNoop
       ? encodeNoopBatch(place)
       : encodeBatch({ ...place, kind: count === 2 ? 'synthetic' : 'command', count, section });
+    if (random.integer(0, 4) === 0) {
+      const whole = batchWithBody(place, 2, 0, ...Array.from({ length: count }, () => new Uint8Array(20)));
+      batch = random.integer(0, 10) === 0 ? whole.stub! : whole;
+    }
     firstIndex = lastIndex(batch) + 1;
     return batch;
   });
