@@ -305,16 +305,18 @@ async function demandDataBlobs(archive: Archive): Promise<number> {
     const { section, ...place } = machineBatch(batch, false);
     const batches = [{ ...place, sectionBytes: section?.length ?? null }];
     runner.apply({ kind: 'apply', run: ++run, batches, bytes: section ?? new Uint8Array(0) });
-    const { live } = decodeCatalog(machine.read(encodeCatalogQuery()));
+    const { live, open } = decodeCatalog(machine.read(encodeCatalogQuery()));
+    // The values of an open data blob are in the archived log itself.
+    const closed = live.filter((id) => !open.includes(id));
     const demandAmong = (ids: readonly number[], listed: readonly number[]): void => {
       const lacking = [...ids.filter((id) => !listed.includes(id)), ...listed.filter((id) => !stored.has(id))];
       demand(lacking.length === 0, 'not-archived', () => `data blobs ${lacking} at entry ${lastIndex(batch)}`);
     };
-    const added = live.filter((id) => !before.includes(id));
+    const added = closed.filter((id) => !before.includes(id));
     demandAmong(added, named);
     for (const name of snapshots.filter(({ index }) => index === lastIndex(batch)))
       demandAmong(live, (await archive.getSnapshot(name)).dataBlobs.live);
-    before = live;
+    before = closed;
   }
   demand(stored.size > before.length, 'not-archived', () => 'no data blob has died, so this run shows nothing');
   return before.length;

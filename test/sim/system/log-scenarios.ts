@@ -35,7 +35,7 @@ async function begin(world: World, hasOutOfLineValues = false): Promise<LogStage
   const catalog = async () => decodeCatalog(await client.read(encodeCatalogQuery(), { deadlineMillis: 90_000 }));
   const hasKeptRecords = (id: number): boolean =>
     cluster.scribes.some((it) => cluster.diskOf(it).blobs.files.get(blobFileName(id))?.bytes.includes(KEPT_FOR_GOOD));
-  await world.until(10_000, async () => (await catalog()).live.length > 0);
+  await world.until(10_000, async () => (await catalog()).live.some(hasKeptRecords));
   const early = (await catalog()).live.filter(hasKeptRecords);
   return { world, random, cluster, workload, catalog, early };
 }
@@ -231,7 +231,7 @@ export async function bulkLogs(world: World): Promise<void> {
   await cluster.format();
   cluster.startAll();
   const workload = new LogWorkload(cluster);
-  const writer = await workload.connect('writer');
+  const writer = await workload.connect('writer', 1);
   for (let index = 1; index <= BULK.records; index++) {
     await Promise.all(BULK.logs.map((log) => writer.log(log).append(bulkRecord(log, index))));
     await world.sleep(random.integer(0, 400));

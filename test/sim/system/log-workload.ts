@@ -12,7 +12,7 @@ import type { World } from './world.ts';
 
 const RECOVERY_MILLIS = 90_000;
 const MAX_RECORD_BYTES = 3000;
-/** An append with such a record has an out-of-line value. */
+/** An append with such a record never goes to a tail. */
 const OUT_OF_LINE_BYTES = 20_000;
 const KEPT_BYTES = 30_000;
 const KEPT_MILLIS = 5000;
@@ -82,7 +82,7 @@ export class LogWorkload {
 
   /** Starts the writers and readers, who go on until `rest`. */
   async write(): Promise<void> {
-    const writing = await this.connect('writer');
+    const writing = await this.connect('writer', this.#hasOutOfLineValues ? 0.2 : 0.7);
     const reading = await this.connect('reader');
     for (const [position, habit] of HABITS.entries()) {
       const writer = this.#keepWriting(writing, reading, `${habit}${position}`, habit);
@@ -97,8 +97,12 @@ export class LogWorkload {
     await Promise.all(this.#writers);
   }
 
-  async connect(name: string): Promise<NamedLogs> {
+  /** @param tailShare - The share of small appends that go to the tails, as those of a client of release 0.4.0 do. */
+  async connect(name: string, tailShare = 0): Promise<NamedLogs> {
     const process = new Process(this.#world, name);
+    const random = this.#world.random.fork();
+    process.load('apps/logs/client/scatter.js').Scatter.prototype.isForTail = (_, bytes) =>
+      bytes < OUT_OF_LINE_BYTES && random.chance(tailShare);
     return new (process.load('logs.js').NamedLogs)(await this.#cluster.connect(process));
   }
 

@@ -67,7 +67,7 @@ async function startWithDataBlobs(world: World, minWorkers: number) {
   );
   const { cluster } = scene;
   const tools = toolsOf(scene);
-  const log = (await new LogWorkload(cluster).connect('user')).log('orders');
+  const log = (await new LogWorkload(cluster).connect('user', 1)).log('orders');
   const filesOn = (scribe: Scribe) =>
     [...cluster.diskOf(scribe).blobs.files].filter(([name]) => typeof idOfFile(name) === 'number');
   return {
@@ -201,7 +201,7 @@ export async function unmountedShare(world: World): Promise<void> {
   objects.clear();
   stage.restartWorkers();
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = 2 ** 40;
-  const scratch = (await new LogWorkload(cluster).connect('other')).log('scratch');
+  const scratch = (await new LogWorkload(cluster).connect('other', 1)).log('scratch');
   for (const log of [stage.log, scratch]) {
     for (let index = 1; index <= 8; index++) await log.append(recordOf(index));
     await world.sleep(2000);

@@ -26,6 +26,7 @@ const CALLED = {
   'machine.js': () => import('../../../../src/machine.ts'),
   'apps/typed/client/code-check.js': () => import('../../../../src/apps/typed/client/code-check.ts'),
   'apps/streams/server.js': () => import('../../../../src/apps/streams/server.ts'),
+  'apps/logs/client/scatter.js': () => import('../../../../src/apps/logs/client/scatter.ts'),
   'apps/logs/state/machine.js': () => import('../../../../src/apps/logs/state/machine.ts'),
   'ops/archive/archive.js': () => import('../../../../src/ops/archive/archive.ts'),
   'ops/archive/prune.js': () => import('../../../../src/ops/archive/prune.ts'),
