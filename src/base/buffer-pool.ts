@@ -13,20 +13,23 @@ const sizeClassOf = (bytes: number): number => 32 - Math.clz32(bytes - 1);
 /** Keeps returned buffers for reuse, in one list for each power-of-two size. */
 export class BufferPool {
   readonly #maxIdleBytes: number;
+  /** Makes all buffers of this pool, if they must not be ordinary ones. */
+  readonly #allocate: ((bytes: number) => Buffer) | undefined;
   readonly #idle: Buffer[][] = Array.from({ length: 32 }, () => []);
   #idleBytes = 0;
 
   /** The pool keeps at most `maxIdleBytes` of unused buffers, and leaves the rest to the garbage collector. */
-  constructor(maxIdleBytes: number) {
+  constructor(maxIdleBytes: number, allocate?: (bytes: number) => Buffer) {
+    this.#allocate = allocate;
     this.#maxIdleBytes = maxIdleBytes;
   }
 
   /** Returns a buffer of at least `bytes` bytes and less than twice that size. The buffer is not zeroed. */
   take(bytes: number): Buffer {
-    if (bytes < MIN_POOLED_BYTES) return Buffer.allocUnsafe(bytes);
+    if (bytes < MIN_POOLED_BYTES) return this.#allocate?.(bytes) ?? Buffer.allocUnsafe(bytes);
     const sizeClass = sizeClassOf(bytes);
     const buffer = this.#idle[sizeClass]?.pop();
-    if (buffer === undefined) return Buffer.allocUnsafeSlow(2 ** sizeClass);
+    if (buffer === undefined) return this.#allocate?.(2 ** sizeClass) ?? Buffer.allocUnsafeSlow(2 ** sizeClass);
     this.#idleBytes -= buffer.length;
     return buffer;
   }

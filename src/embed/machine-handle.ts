@@ -9,6 +9,7 @@ import { CodeCheck } from '../apps/typed/client/code-check.ts';
 import { type MachineClient, type MachineType, machineClient } from '../apps/typed/client/machine-client.ts';
 import { onAbort } from '../base/abort.ts';
 import { type Alarm, shown } from '../base/alarms/alarms.ts';
+import { BufferPool } from '../base/buffer-pool.ts';
 import { asBuffer } from '../base/bytes.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -23,6 +24,8 @@ import {
   type OutOfLineOptions,
   type ProposeOptions,
 } from '../node/client/log-service.ts';
+import { lengthOfAll, placesIn } from '../wire/data-blob.ts';
+import { READ_TOKEN } from '../wire/read-token.ts';
 import type { Caller } from './channel/caller.ts';
 import { EMPTY_VIEW, type Leader, type NodeCode, type View } from './channel/view.ts';
 import { DeployWaits } from './deploy-waits.ts';
@@ -30,6 +33,9 @@ import type { Drain } from './drain.ts';
 import { LeaderTask } from './leader-task.ts';
 import { explainDelay, untilReady } from './until-ready.ts';
 import type { WorkerRequests } from './worker-requests.ts';
+
+/** The memory into which a node's own scribe reads for this thread. Copying each reply would cause many full collections. */
+const sharedForReads = new BufferPool(16 * 1024 * 1024, (bytes) => Buffer.from(new SharedArrayBuffer(bytes)));
 
 /** The events of an embedded node or of one of its shards, with the arguments of their listeners. */
 export interface MachineEvents {
@@ -163,9 +169,21 @@ export class MachineHandle<
     return this.#thread.caller.read(query, options);
   }
 
-  async readRanges(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]> {
+  async readRanges(
+    readToken: Uint8Array,
+    options?: CallOptions,
+  ): Promise<readonly Uint8Array[] & { release?(): void }> {
     checkBytes('a read token', readToken);
-    return (await this.#thread.request('readRanges', new Uint8Array(readToken), options)).map(asBuffer);
+    const { ranges } = READ_TOKEN.decode(readToken);
+    const memory = sharedForReads.take(lengthOfAll(ranges));
+    const copies = await this.#thread.request('readRanges', { readToken: new Uint8Array(readToken), memory }, options);
+    if (copies !== null) return copies.map(asBuffer);
+    let isReleased = false;
+    const release = (): void => {
+      if (!isReleased) sharedForReads.give(memory);
+      isReleased = true;
+    };
+    return Object.defineProperty(placesIn(memory, ranges), 'release', { value: release });
   }
 
   onStop(end: () => void): () => void {

@@ -1,6 +1,7 @@
 /** The requests (see requests.ts) that concern one worker. The node's thread and the thread of each shard serve them. */
 
 import { FAILING_LEADER_TASK } from '../base/alarms/kinds.ts';
+import { asBuffer } from '../base/bytes.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
 
@@ -45,8 +46,11 @@ export const WORKER_REQUESTS = {
       forMillis: 30_000,
     }),
 
-  readRanges: ({ withWorker }: WorkerContext, readToken: Uint8Array) =>
-    withWorker((worker, options) => worker.readRanges(readToken, options)),
+  /** Resolves with null if the ranges are in `memory`, which the two threads share. */
+  readRanges: ({ withWorker }: WorkerContext, { readToken, memory }: { readToken: Uint8Array; memory: Uint8Array }) =>
+    withWorker(async (worker, options) =>
+      (await worker.readOwnScribe(readToken, asBuffer(memory))) ? null : await worker.readRanges(readToken, options),
+    ),
 } satisfies Record<string, (context: WorkerContext, input: never) => unknown>;
 
 export type WorkerRequests = typeof WORKER_REQUESTS;

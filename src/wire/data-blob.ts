@@ -76,6 +76,18 @@ export function rangesIn(data: Uint8Array, ranges: readonly DataBlobRange[]): Ui
   });
 }
 
+export const lengthOfAll = (ranges: readonly DataBlobRange[]): number =>
+  ranges.reduce((sum, { length }) => sum + length, 0);
+
+/** Returns a view for each range, if `memory` holds exactly their bytes, one after the other. */
+export function placesIn(memory: Buffer, ranges: readonly DataBlobRange[]): Buffer[] {
+  let end = 0;
+  return ranges.map(({ length }) => {
+    end += length;
+    return memory.subarray(end - length, end);
+  });
+}
+
 /** Ranges of one data blob that are close enough together to be fetched with a single read. */
 export interface Span<Range> extends DataBlobRange {
   /** Bytes from the start of the first range to the end of the last. */

@@ -29,7 +29,7 @@ import type { Peer, Send } from '../../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
-import type { Configuration, Index, ScribeMember, WorkerIdentity } from '../../core/types.ts';
+import type { Configuration, DataBlobRange, Index, ScribeMember, WorkerIdentity } from '../../core/types.ts';
 import type { LinkIdentity } from '../../wire/handshake.ts';
 import { encodeMessage } from '../../wire/message.ts';
 import { addressOf, hostAndPort, isAnyHost } from '../address.ts';
@@ -91,11 +91,13 @@ export interface LinksHandlers {
   client(link: Link, client: LinkIdentity): LinkHandlers | undefined;
 }
 
-/** The way to a scribe in the leader's own thread, which spares both the socket and its encryption. */
+/** The way to a scribe in the worker's own thread, which spares both the socket and its encryption. */
 export interface Shortcut {
   readonly key: PeerKey;
   /** Offers an encoded `append` to the scribe's fast path. Returns false if the frame must be sent on the link. */
   takes(frame: Uint8Array): boolean;
+  /** Fills `into` with the checked bytes of the ranges, one after the other. */
+  read(ranges: readonly DataBlobRange[], into: Buffer): Promise<void>;
 }
 
 export interface LinksOptions {

@@ -66,8 +66,9 @@ export interface DataBlobStore {
    * no such data blob, with CORRUPT if no copy is intact, and with UNREACHABLE or CONNECTION_LOST if a scribe that
    * might have it did not answer. Whole blocks are transferred, so a range that is aligned to BLOB_BLOCK_BYTES wastes
    * nothing.
+   * @param memory - May be used for the result. The caller may use it again only if the result is a view of it.
    */
-  read(id: number, offset: number, length: number): Promise<Uint8Array>;
+  read(id: number, offset: number, length: number, memory?: Buffer): Promise<Uint8Array>;
   /**
    * Returns a read token with which `Client.readRanges` gets these ranges directly from a scribe. The token is valid
    * for 15 to 60 s. The client receives every whole block of BLOB_BLOCK_BYTES that the ranges touch. Returns null if no

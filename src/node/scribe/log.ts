@@ -24,6 +24,7 @@ import { whySuperseded } from '../../core/scribe/superseded.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import {
   type Configuration,
+  type DataBlobRange,
   type EntryId,
   type Index,
   type LoggedConfiguration,
@@ -157,6 +158,11 @@ export class ScribeLog implements HostedLog {
     log.#blobs.logChanged();
     log.#driver.damaged();
     return log;
+  }
+
+  /** See `RangeReads.read`. */
+  readDataBlobs(ranges: readonly DataBlobRange[], into: Buffer): Promise<void> {
+    return this.#blobs.reads.read(ranges, into);
   }
 
   /** The newest configuration in the log, committed or not. */

@@ -53,6 +53,7 @@ export class ScribeNode {
     this.shortcut = {
       key: scribeKey(host.identity.storageUuid),
       takes: (frame) => host.journal.offerToFastPath(CLUSTER_SUBLOG, frame),
+      read: (ranges, into) => log.readDataBlobs(ranges, into),
     };
     this.address = host.address;
     this.report = host.report;

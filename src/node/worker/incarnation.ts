@@ -18,6 +18,7 @@ import { FIRST_TERM, type Index, type ScribeMember, type WorkerIdentity } from '
 import { hostAndPort } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
 import { answersForAbsence } from '../../net/rpc/objects.ts';
+import { OwnScribeReader } from '../../net/rpc/own-scribe.ts';
 import { measureLinks } from '../../net/rpc/probes.ts';
 import { TokenReader } from '../../net/rpc/read-tokens.ts';
 import { advertisedBy } from '../../net/rpc/server-options.ts';
@@ -55,6 +56,7 @@ export class WorkerIncarnation {
   readonly #memory = new BatchMemory(() => this.#links.isAllSent);
   readonly #relay: LeaderRelay;
   readonly #tokenReader: TokenReader;
+  readonly #ownScribe: OwnScribeReader;
   readonly #clocks: ScribeClocks;
   readonly #peers = new Map<PeerKey, Peer>();
   /** One callback for each client that has subscribed to the list of workers. */
@@ -79,6 +81,7 @@ export class WorkerIncarnation {
     this.#contacts = options.scribes;
     this.#relay = new LeaderRelay(options.access);
     this.#tokenReader = new TokenReader(options.access);
+    this.#ownScribe = new OwnScribeReader(options.ownScribe);
     this.#clocks = new ScribeClocks(systemClock, options.loggedClock, options.alarms);
     this.host = host;
     const incarnation = randomHex(16);
@@ -192,6 +195,11 @@ export class WorkerIncarnation {
     if (known.length === 0)
       throw new ScriptoriumError('FORBIDDEN', 'the read token names no scribe of this cluster; request a new token');
     return await this.#tokenReader.read({ ranges, scribes: known }, isWanted);
+  }
+
+  /** Reads from the scribe in this thread, without a check of the token. See `OwnScribeReader.read`. */
+  readOwnScribe(readToken: Uint8Array, into: Buffer): Promise<boolean> {
+    return this.#ownScribe.read(READ_TOKEN.decode(readToken).ranges, into);
   }
 
   async stop(): Promise<void> {

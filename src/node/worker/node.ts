@@ -428,6 +428,11 @@ export class WorkerNode implements LogService {
     });
   }
 
+  /** @internal Resolves with whether the scribe in this thread has filled `into` with the token's ranges. */
+  async readOwnScribe(readToken: Uint8Array, into: Buffer): Promise<boolean> {
+    return (await this.#current?.readOwnScribe(readToken, into)) ?? false;
+  }
+
   async readRanges(readToken: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
     this.#checkRunning();
     checkBytes('a read token', readToken);

@@ -16,6 +16,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { type DataBlobStore, openDataBlobStore } from '../../net/rpc/data-blobs.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
+import { OwnScribeReader } from '../../net/rpc/own-scribe.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import { scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Metric } from '../../net/status/histogram.ts';
@@ -369,6 +370,7 @@ export class Services {
       ...storageOf(driver.core.configuration.configuration),
       scribes: members.voterAddresses,
     }));
+    const own = new OwnScribeReader(options.ownScribe);
     return {
       write: async (id, bytes, isCompacted, pace) => {
         this.#checkOwnsDataBlobs(name);
@@ -380,7 +382,13 @@ export class Services {
         await store.retain(catalog);
       },
       spaceBytes: () => store.spaceBytes(),
-      read: (id, offset, length) => store.read(id, offset, length),
+      read: async (dataBlob, offset, length, memory) => {
+        if (options.ownScribe === undefined) return await store.read(dataBlob, offset, length);
+        const into = memory?.subarray(0, length) ?? Buffer.allocUnsafe(length);
+        return (await own.read([{ dataBlob, offset, length }], into))
+          ? into
+          : await store.read(dataBlob, offset, length);
+      },
       readTokenFor: (ranges) => store.readTokenFor(ranges),
       close: () => store.close(),
     };

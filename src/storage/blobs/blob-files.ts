@@ -20,9 +20,11 @@
  */
 import { readdir } from 'node:fs/promises';
 import { sumBlocks } from '../../base/addon/addon.ts';
+import { copyInto } from '../../base/bytes.ts';
 import { allEnded, Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
+import type { DataBlobRange } from '../../core/types.ts';
 import {
   BLOB_BLOCK_BYTES,
   type BlobId,
@@ -47,18 +49,21 @@ import { u32At } from '../../wire/byte-reader.ts';
 import { checkedPieces } from '../../wire/checked-blocks.ts';
 import { u32 } from '../../wire/codec.ts';
 import {
+  blocksTouchedBy,
   DATA_BLOB_CATALOG,
   type DataBlobCatalog,
   deadBy,
   MAX_DATA_BLOB_BYTES,
   NO_CATALOG,
+  placesIn,
+  rangesIn,
 } from '../../wire/data-blob.ts';
 import type { Totals } from '../../wire/objects.ts';
 import { cannotRead, codeOf, unlessAbsent } from '../file-errors.ts';
 import { type BlobFolder, FRAMING_BYTES, shardsAmong } from './folder.ts';
 import { KeptSegments, type ShardSegments } from './kept-segments.ts';
 import { type OpenFile, OpenFiles, type Paths } from './open-files.ts';
-import { type LoggedRange, Run, readRun } from './runs.ts';
+import { type LoggedRange, Run, readBuffers, readRun } from './runs.ts';
 
 const CATALOG_FILE = 'CATALOG';
 /** Checksums are read from the disk, and cached, for this many blocks at a time. */
@@ -346,6 +351,22 @@ export class BlobFiles {
     return memory;
   }
 
+  /** Fills `memory` with the bytes of the ranges, one after the other and without checksums. Rejects like `read`. */
+  async readExactly(ranges: readonly DataBlobRange[], memory: Buffer): Promise<void> {
+    const places = placesIn(memory, ranges);
+    const readOne = async (range: DataBlobRange, position: number): Promise<void> => {
+      const into = places[position]!;
+      const fromRuns = (copy: Copy): Promise<number> => this.#readRuns(copy, range.offset, into);
+      if ((await this.#reading.run(1, () => this.#notingDamage(range.dataBlob, fromRuns))) === into.length) return;
+      const touched = blocksTouchedBy(range);
+      const blocks = readBuffers.take(pieceBytesOf(touched.blocks));
+      await this.read([touched], blocks.subarray(0, pieceBytesOf(touched.blocks)));
+      copyInto(into, 0, rangesIn(blocks, [range])[0]!);
+      readBuffers.give(blocks);
+    };
+    await allEnded(ranges.map(readOne));
+  }
+
   /**
    * Yields the blocks with the first `bytes` of a blob in order, by default all. Each piece overwrites the memory of the
    * previous one. Throws like `read`.
@@ -501,14 +522,21 @@ export class BlobFiles {
     let at = Math.max(start, copy.ownBytes);
     if (at >= end) return end;
     const joined = partOf(piece, Math.floor((at - start) / BLOB_BLOCK_BYTES), blocks);
-    for (let run = copy.runAt(at); run !== undefined && at < end; run = copy.runAt(at)) {
-      const into = piece.data.subarray(at - start, run.end - start);
-      await this.#readRun(run, at, into);
-      at += into.length;
-    }
+    at += await this.#readRuns(copy, at, piece.data.subarray(at - start));
     piece.data.fill(0, at - start);
     sumBlocks(joined.data, joined.sums);
     return at;
+  }
+
+  /** Fills `into` with the bytes from `start` on, as far as runs have them without a gap. Resolves with their number. */
+  async #readRuns(copy: Copy, start: number, into: Uint8Array): Promise<number> {
+    let done = 0;
+    for (let run = copy.runAt(start); run !== undefined && done < into.length; run = copy.runAt(start + done)) {
+      const part = into.subarray(done, run.end - start);
+      await this.#readRun(run, start + done, part);
+      done += part.length;
+    }
+    return done;
   }
 
   #readRun(run: Run, start: number, into: Uint8Array): Promise<void> {

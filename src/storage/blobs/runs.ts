@@ -5,6 +5,7 @@
  */
 import { sumBlocks } from '../../base/addon/addon.ts';
 import { BufferPool } from '../../base/buffer-pool.ts';
+import { asBuffer, copyInto } from '../../base/bytes.ts';
 import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { DataBlobRange, Index } from '../../core/types.ts';
@@ -155,7 +156,7 @@ interface Stretch extends DataBlobRange {
 }
 
 const NO_BYTES = new Uint8Array(0);
-const buffers = new BufferPool(8 * 1024 * 1024);
+export const readBuffers = new BufferPool(8 * 1024 * 1024);
 
 /**
  * Fills `into` with the bytes of the data blob from `start` on, which `run` must have. `file` is the run's segment.
@@ -175,7 +176,7 @@ export async function readRun(run: Run, file: OpenFile, start: number, into: Uin
     };
   });
   const spans = spansOf(wanted.flatMap(({ data, sums }) => [data, sums]));
-  const memory = spans.map(({ length }) => buffers.take(length));
+  const memory = spans.map(({ length }) => readBuffers.take(length));
   await allEnded(
     spans.map(async (span, at) => {
       const bytes = await file.read(span.offset, memory[at]!.subarray(0, span.length));
@@ -183,13 +184,14 @@ export async function readRun(run: Run, file: OpenFile, start: number, into: Uin
         it.bytes = bytes.subarray(it.offset - span.offset, it.offset - span.offset + it.length);
     }),
   );
+  const target = asBuffer(into);
   for (const { offset, data, sums } of wanted) {
     const expected = Buffer.allocUnsafe(sums.length);
     sumBlocks(data.bytes, expected);
     toggleSaltOfParts(expected, { dataBlob: run.dataBlob, offset });
     if (!expected.equals(sums.bytes))
       throw new ScriptoriumError('CORRUPT', 'a block of it does not match its checksum');
-    into.set(data.bytes.subarray(Math.max(0, start - offset), end - offset), Math.max(0, offset - start));
+    copyInto(target, Math.max(0, offset - start), data.bytes.subarray(Math.max(0, start - offset), end - offset));
   }
-  for (const buffer of memory) buffers.give(buffer);
+  for (const buffer of memory) readBuffers.give(buffer);
 }

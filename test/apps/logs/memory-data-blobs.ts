@@ -65,13 +65,14 @@ export class MemoryDataBlobs implements DataBlobStore {
     await this.disturb('write');
   }
 
-  async read(id: number, offset: number, length: number): Promise<Uint8Array> {
+  async read(id: number, offset: number, length: number, memory: Buffer = Buffer.alloc(length)): Promise<Uint8Array> {
     this.calls++;
     await this.disturb('read');
     const dataBlob = this.stored.get(id);
     if (dataBlob === undefined) throw new ScriptoriumError('RANGE_GONE', `there is no data blob ${id}`);
     assert.ok(offset + length <= dataBlob.length);
-    return Buffer.from(dataBlob.subarray(offset, offset + length));
+    memory.set(dataBlob.subarray(offset, offset + length));
+    return memory.subarray(0, length);
   }
 
   async readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array> {

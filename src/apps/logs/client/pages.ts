@@ -3,14 +3,16 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { logIdAt } from '../format/epochs.ts';
 import { PAGE_BYTES } from '../format/flushed-page.ts';
 import type { LogRecord, LogStatus, Page } from '../format/queries.ts';
+import { RECORD_HEADER_BYTES } from '../format/records.ts';
 import { batchesOf, type FetchPage, recordCountOf } from './page-fetcher.ts';
 import { MAX_LIMIT, Position } from './position.ts';
 
 /** A read in reverse asks for this many records first, and for at most MAX_WINDOW at a time. */
 const FIRST_WINDOW = 16;
 const MAX_WINDOW = 16_384;
-/** A read in reverse holds at most this many bytes, and one record more. */
-const MAX_WINDOW_BYTES = 8 * PAGE_BYTES;
+/** A window grows by at most this factor, until it has the `wanted` size. It never keeps more than `max`, or one record. */
+const GROWTH = 4;
+const WINDOW_BYTES = { wanted: 4 * PAGE_BYTES, max: 6 * PAGE_BYTES };
 
 /**
  * Yields up to `limit` records of one log, unpinned and in batches. Stops at the end that the log had when the first
@@ -40,7 +42,8 @@ export async function* pagesUpToEnd(
 
 /**
  * Yields up to `limit` records from the index `from` down, in batches. The cluster reads only forwards. So this reads a
- * window of records at a time, and sizes the next window by the records that it has found.
+ * window of records at a time, and sizes the next window by the records that it has found. From the second window on,
+ * the next is fetched while the reader uses the current one.
  */
 export async function* pagesInReverse(
   fetchPage: FetchPage,
@@ -58,19 +61,26 @@ export async function* pagesInReverse(
   let newest = Math.min(from, lastIndex);
   // If `from` was dropped, the read of that one record throws RANGE_GONE.
   const oldest = Math.max(Math.min(from, firstIndex), newest - limit + 1);
-  for (let size = FIRST_WINDOW; newest >= oldest; ) {
+  let size = FIRST_WINDOW;
+  const nextWindow = async (): Promise<LogRecord[]> => {
     const start = Math.max(oldest, newest - size + 1);
     const window: LogRecord[] = [];
     let bytes = 0;
     for await (const records of pagesUpToEnd(fetchOfSameLog, new Position(log, start, 0), newest - start + 1)) {
       for (const record of records) {
         window.push(record);
-        bytes += record.bytes.length;
+        bytes += record.bytes.length + RECORD_HEADER_BYTES;
       }
-      while (bytes > MAX_WINDOW_BYTES && window.length > 1) bytes -= window.shift()!.bytes.length;
+      while (bytes > WINDOW_BYTES.max && window.length > 1) bytes -= window.shift()!.bytes.length + RECORD_HEADER_BYTES;
     }
     newest -= window.length;
-    size = Math.min(MAX_WINDOW, bytes < PAGE_BYTES ? 2 * window.length : window.length);
-    yield window.reverse();
+    size = Math.min(MAX_WINDOW, Math.ceil(window.length * Math.min(GROWTH, WINDOW_BYTES.wanted / bytes)));
+    return window.reverse();
+  };
+  let ahead: Promise<LogRecord[] | null> | null = null;
+  for (let windows = 1; ahead !== null || newest >= oldest; windows++) {
+    const window = (await ahead) ?? (await nextWindow());
+    ahead = windows > 1 && newest >= oldest ? nextWindow().catch(() => null) : null;
+    yield window;
   }
 }

@@ -7,6 +7,7 @@
  * page, and is read in parts.
  */
 
+import { BufferPool } from '../../../base/buffer-pool.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { DataBlobStore } from '../../../net/rpc/data-blobs.ts';
@@ -26,6 +27,7 @@ import { decodePageHead, encodeRead, type PartQuery, type ReadQuery } from '../f
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../format/records.ts';
 import type { Extent } from '../format/tiers.ts';
 import type { Ask, LogHost } from './host.ts';
+import { Landmarks } from './landmarks.ts';
 import { readTokenPage } from './read-token-page.ts';
 
 /**
@@ -37,12 +39,16 @@ const MAX_FLUSHED_READS = 16;
  * may have just moved the records, and the worker catches up to learn their new place (see `#resolve`).
  */
 const BARRIER_MILLIS = 5000;
+/** An extent is skimmed if it has more than these bytes, and a read wants at most this share of its records. */
+const SKIMMED = { bytes: 32 * 1024, share: 1 / 4 };
+const skimming = new BufferPool(8 * PAGE_BYTES);
 const INDEX_BYTES = 8;
 const NOTHING = new Uint8Array(0);
 
 export class PageReader {
   readonly #dataBlobs: DataBlobStore;
   readonly #cache: DataBlobCache;
+  readonly #landmarks = new Landmarks();
   readonly #barrier: LogHost['barrier'];
   readonly #reading = new Semaphore(MAX_FLUSHED_READS);
 
@@ -121,24 +127,48 @@ export class PageReader {
   /** Fetches the extents and builds the page. If a data blob cannot be read, returns a `Failure` and does not throw. */
   async #assemble({ extents, head, tail }: FlushedPage, query: ReadQuery): Promise<Uint8Array | Failure> {
     const page = new PageBuilder(head, query);
-    const wanted = extents.filter(({ firstIndex }) => firstIndex - page.start < query.limit);
-    for (const extent of wanted) if (extent.records === undefined && !isLong(extent)) this.#cache.readAhead(extent);
+    const endIndex = page.start + query.limit;
+    const partOf = (extent: Extent): Extent =>
+      this.#cache.has(extent) ? extent : this.#landmarks.partOf(extent, page.start, endIndex);
+    const wanted = extents.filter(({ firstIndex }) => firstIndex < endIndex);
+    // With a time, `page.start` is only a lower bound, so it does not tell which records are wanted.
+    const parts = query.sinceMillis > 0 ? extents : wanted.map(partOf);
+    const isSkimmed = ({ bytes, count }: Extent): boolean =>
+      bytes > SKIMMED.bytes && query.limit <= SKIMMED.share * count;
+    for (const part of parts.slice(0, wanted.length))
+      if (part.records === undefined && !isLong(part) && !isSkimmed(part)) this.#cache.readAhead(part);
     let end = 0;
-    for (const extent of extents) {
+    for (const extent of parts) {
       // Stop before an extent that does not fit. If the page ended inside that extent, a sequential reader would need
       // the same extent again for its next page.
       if (page.isFull || (page.bytes > 0 && page.bytes + extent.bytes > PAGE_BYTES)) return page.encode();
       if (isLong(extent) && extent.oldestMillis >= query.sinceMillis) return page.announce(extent);
       try {
         if (isLong(extent)) page.start = extent.firstIndex + 1;
-        else page.add(extent.firstIndex, recordsOf(extent, extent.records ?? (await this.#cache.read(extent))));
+        else if (extent.records !== undefined) page.add(extent.firstIndex, recordsOf(extent, extent.records));
+        else if (isSkimmed(extent) && !this.#cache.has(extent)) await this.#skim(extent, page);
+        else page.add(extent.firstIndex, recordsOf(extent, await this.#cache.read(extent)));
       } catch (error) {
         return { dataBlob: extent.dataBlob, error };
       }
       end = extent.firstIndex + extent.count;
     }
-    page.add(end, tail);
+    if (!page.isFull) page.add(end, tail);
     return page.encode();
+  }
+
+  /**
+   * Adds a few records of a long extent to the page, and notes the extent's landmarks. Reads at random would only churn
+   * the cache, so the extent is cached only if it has come over the network.
+   */
+  async #skim(extent: Extent, page: PageBuilder): Promise<void> {
+    const memory = skimming.take(extent.bytes);
+    const bytes = await this.#dataBlobs.read(extent.dataBlob, extent.offset, extent.bytes, memory);
+    const records = recordsOf(extent, bytes);
+    this.#landmarks.note(extent, records);
+    page.add(extent.firstIndex, records, true);
+    if (bytes.buffer === memory.buffer) skimming.give(memory);
+    else this.#cache.put(extent, bytes);
   }
 }
 
@@ -178,7 +208,7 @@ class PageBuilder {
     return this.#left === 0 || this.bytes >= PAGE_BYTES;
   }
 
-  add(firstIndex: number, records: Uint8Array): void {
+  add(firstIndex: number, records: Uint8Array, mustCopy = false): void {
     let at = 0;
     if (this.bytes === 0 && records.length > 0) {
       let index = firstIndex;
@@ -189,7 +219,7 @@ class PageBuilder {
     let end = at;
     for (; end < records.length && this.#left > 0 && this.bytes + end - at < PAGE_BYTES; this.#left--)
       end = recordAfter(records, end);
-    this.#parts.push(records.subarray(at, end));
+    this.#parts.push(mustCopy ? Buffer.from(records.subarray(at, end)) : records.subarray(at, end));
     this.bytes += end - at;
   }
 
@@ -242,10 +272,18 @@ class DataBlobCache {
     if (this.#loadingBytes < MAX_LOADING_BYTES) this.#partOf(extent);
   }
 
-  #partOf({ dataBlob, offset, bytes }: Extent): Part {
+  has({ dataBlob, offset, bytes }: Extent): boolean {
+    return this.#parts.get(`${dataBlob} ${offset}`)?.length === bytes;
+  }
+
+  put(extent: Extent, bytes: Uint8Array): void {
+    this.#partOf(extent, { length: extent.bytes, bytes: Promise.resolve(bytes) });
+  }
+
+  #partOf({ dataBlob, offset, bytes }: Extent, given?: Part): Part {
     const key = `${dataBlob} ${offset}`;
     const found = this.#evict(key);
-    const part = found?.length === bytes ? found : this.#load(key, dataBlob, offset, bytes);
+    const part = found?.length === bytes ? found : (given ?? this.#load(key, dataBlob, offset, bytes));
     this.#parts.set(key, part);
     this.#cachedBytes += weightOf(part);
     for (const oldest of this.#parts.keys()) {

@@ -29,6 +29,9 @@ const MIN_MEAN_BYTES = BLOB_BLOCK_BYTES;
 const LONG_READ_BYTES = 8 * PAGE_BYTES;
 const LONG_READ_REQUEST_BYTES = 2 * PAGE_BYTES - BLOB_BLOCK_BYTES;
 
+/** A token may cover an extent of which only the start is wanted, if the whole read is this many times as long. */
+const MIN_LIMIT_FACTOR = 1.5;
+
 /** Resolves with an encoded `ReadTokenPage`, or with null if the worker should deliver the records itself. */
 export async function readTokenPage(
   dataBlobs: DataBlobStore,
@@ -50,6 +53,7 @@ export async function readTokenPage(
  * Returns the extents to cover with read tokens. They are the first extents of the page, up to two bounds:
  * - Together they must fit into `readTokenBytes`, except that the first extent may be larger.
  * - They must not reach beyond the `limit` records that the reader wants, because a token covers whole extents.
+ *   A reader that wants several extents may get the whole of its last one.
  *
  * An empty list means that the worker must deliver the records itself. A read that starts at a given time
  * (`sinceMillis`) always gets an empty list.
@@ -64,7 +68,8 @@ function wantedOf(
   let bytes = 0;
   for (const extent of extents) {
     if (bytes > 0 && bytes + extent.bytes > Math.min(readTokenBytes, MAX_READ_TOKEN_BYTES)) break;
-    if (extent.firstIndex + extent.count > end || extent.count > limit) break;
+    const wantedCount = Math.min(end - extent.firstIndex, limit);
+    if (wantedCount <= 0 || (wantedCount < extent.count && limit < MIN_LIMIT_FACTOR * extent.count)) break;
     wanted.push(extent);
     bytes += extent.bytes;
   }

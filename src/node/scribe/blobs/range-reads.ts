@@ -1,17 +1,19 @@
 /**
  * Serves the requests to read ranges of blobs that the addon does not answer itself (native-reads.ts): those on links
- * that are not native, those for snapshots and bundles, and those whose blocks are absent or damaged. The disk fills
- * the buffer from which the reply is sent. All readers share one limit on the blocks that are being read, so that many
+ * that are not native, those for bodies, snapshots and bundles, and those whose blocks are absent or damaged. It also
+ * serves the worker in the scribe's own thread. The disk fills the buffer from which a reply is sent. All readers share one limit on the blocks that are being read, so that many
  * readers cannot delay the writes of the log.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
+import type { DataBlobRange } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ALIGNMENT, alignedIn } from '../../../storage/blobs/open-files.ts';
 import { type BlockRange, blocksOfAll, pieceBytesOf } from '../../../wire/blob.ts';
 import { PIECE_HEADROOM_BYTES } from '../../../wire/blob-protocol.ts';
+import { blocksTouchedBy } from '../../../wire/data-blob.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
 
 /** Further reads wait while this many blocks (2 MiB) are being read. */
@@ -57,6 +59,13 @@ export class RangeReads {
     };
     await this.#reading.run(blocks, read, receiver.closed);
     return null;
+  }
+
+  /** Fills `into` with the bytes of `ranges`, for the worker in this thread. Rejects like `serve`. */
+  async read(ranges: readonly DataBlobRange[], into: Buffer): Promise<void> {
+    const touched = ranges.map(blocksTouchedBy);
+    await this.#awaitOutOfLineValues(touched);
+    await this.#reading.run(blocksOfAll(touched), () => this.#files.readExactly(ranges, into));
   }
 
   /**

@@ -37,8 +37,8 @@ export class TieredDataBlobs implements DataBlobStore {
    * Reads a range of a data blob, with its checksums verified. Rejects with RANGE_GONE, CORRUPT or a scribe's error.
    * Rejects with UNREACHABLE if the archive may have the only copy, and that copy cannot be read now.
    */
-  async read(id: number, offset: number, length: number): Promise<Uint8Array> {
-    const fromScribes = (): Promise<Uint8Array> => this.#scribes.read(id, offset, length);
+  async read(id: number, offset: number, length: number, memory?: Buffer): Promise<Uint8Array> {
+    const fromScribes = (): Promise<Uint8Array> => this.#scribes.read(id, offset, length, memory);
     const before = this.#cold();
     if (before !== null && id <= before.through)
       return await this.#fromArchive(before, id, offset, length).catch((error: unknown) =>
