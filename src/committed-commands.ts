@@ -1,4 +1,6 @@
 /** The public function `committedCommands`. Its code is imported on the first call, to keep imports fast. */
+import { interruptible, untilAborted } from './base/interruptible.ts';
+import { checkArgument, OBJECT, SIGNAL } from './base/options.ts';
 import { lazily, retry } from './base/shortage.ts';
 import type { CommittedCommand, CommittedOptions } from './ops/operator/control/committed-commands.ts';
 
@@ -18,8 +20,17 @@ const importByPeers = lazily(() => import('./ops/bootstrap/feed-by-peers.ts'));
  * @throws RANGE_GONE if wanted commands have been dropped, or if a restore has lost the entry before `from`;
  * UNREACHABLE, CORRUPT, FORBIDDEN, WRONG_CLUSTER, BAD_OPTION, BAD_CERTIFICATE; and whatever `onSnapshot` throws.
  */
-export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
-  // A JavaScript caller may leave out the options, and must then get BAD_OPTION.
-  if (options?.peers === undefined) yield* (await retry(importFeed)).committedCommands(options);
-  else yield* (await retry(importByPeers)).feedByPeers(options.peers, options);
+export function committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
+  return interruptible((ended) => feedUntil(options, ended));
+}
+
+async function* feedUntil(options: CommittedOptions, ended: AbortSignal): AsyncGenerator<CommittedCommand, void> {
+  checkArgument('options', options, OBJECT);
+  if (options.signal !== undefined) checkArgument('signal', options.signal, SIGNAL);
+  const { peers } = options;
+  const feed =
+    peers === undefined
+      ? (await retry(importFeed)).committedCommands
+      : (await retry(importByPeers)).feedByPeers.bind(null, peers);
+  yield* untilAborted([ended, options.signal], (signal) => feed({ ...options, signal }));
 }

@@ -80,7 +80,7 @@ class SharedBatch {
       await this.#read;
       const at = 2 * (index - this.#extent.firstIndex);
       if (at >= this.#offsets.length) return null;
-      return copyOf(this.#chunk!.batches.subarray(this.#offsets[at], this.#offsets[at + 1])) as Buffer;
+      return copyOf(this.#chunk!.batches.subarray(this.#offsets[at], this.#offsets[at + 1]));
     } finally {
       this.release();
     }

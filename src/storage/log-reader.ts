@@ -8,6 +8,7 @@
  */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { flattened } from '../base/flattened.ts';
+import { interruptible, untilAborted } from '../base/interruptible.ts';
 import { BOOLEAN, checkArgument, FUNCTION, INDEX, integer, optionsCheck, SIGNAL } from '../base/options.ts';
 import { assert } from '../core/assert.ts';
 import { BatchCursor } from '../wire/batch/batch-cursor.ts';
@@ -71,6 +72,8 @@ export interface LogSnapshot extends SavedSnapshot {
 type Entries<Entry = LogEntry> = AsyncGenerator<Entry, void, undefined>;
 /** The entries of one chunk of batches. */
 type Group<Entry = LogEntry> = Generator<Entry, void, undefined>;
+/** Where an entry lies in its chunk. */
+type Place = Pick<BatchCursor, 'index' | 'start' | 'end'>;
 
 const checkLostOptions = optionsCheck<LostOptions>({ onLost: FUNCTION });
 const checkReadOptions = optionsCheck<ReadOptions>({
@@ -166,7 +169,7 @@ async function* readForwards(
 }
 
 /** Yields entries in reverse. Throws RANGE_GONE if a cut removes the newest of them during the read. */
-async function* readBackwards(logs: Logs, log: LogState, options: ReadOptions): Entries {
+async function* readBackwards(logs: Logs, log: LogState, options: ReadOptions): Entries<Group> {
   checkOpen(logs);
   const { sublog, firstIndex, lastIndex } = log;
   const { from: wanted = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY } = options;
@@ -175,25 +178,29 @@ async function* readBackwards(logs: Logs, log: LogState, options: ReadOptions): 
   if (from < to) return;
   const cuts = new CutWatch(log);
   let next = from;
+  function* entriesOf(cursor: BatchCursor, found: (Place | EntryRange)[]): Group {
+    for (let entry = found.pop(); entry !== undefined; entry = found.pop()) {
+      cuts.catchUp(from);
+      if ('index' in entry) yield { index: entry.index, bytes: cursor.keep(entry.start, entry.end) };
+      else reportLost(entry, options);
+    }
+  }
   try {
     for await (const chunk of logs.reads.chunksOf(sublog, from, to)) {
-      const found: (LogEntry | EntryRange)[] = [];
+      const found: (Place | EntryRange)[] = [];
+      const cursor = new BatchCursor(chunk);
       const last = next;
       let first = to;
-      for (const cursor = new BatchCursor(chunk); cursor.next() && cursor.index <= last; ) {
-        const { index, isLost, lastInBatch } = cursor;
+      while (cursor.next() && cursor.index <= last) {
+        const { index, isLost, lastInBatch, start, end } = cursor;
         if (index < first) continue;
         first = (isLost ? lastInBatch : index) + 1;
         next = Math.min(next, index - 1);
-        found.push(isLost ? { sublog, from: index, to: Math.min(lastInBatch, last) } : { index, bytes: cursor.keep() });
+        found.push(isLost ? { sublog, from: index, to: Math.min(lastInBatch, last) } : { index, start, end });
       }
       cuts.catchUp(from);
       assert(first > last, 'a read in reverse leaves no entry out');
-      for (const entry of found.reverse()) {
-        cuts.catchUp(from);
-        if ('bytes' in entry) yield entry;
-        else reportLost(entry, options);
-      }
+      yield entriesOf(cursor, found);
     }
   } catch (error) {
     cuts.catchUp(from); // A cut may be the cause.
@@ -361,8 +368,12 @@ export class LogReader implements ReadableLog {
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkReadOptions(options);
-    if (options.reverse === true) return readBackwards(this.#logs, this.#log, { ...options });
-    return flattened(readForwards(this.#logs, this.#log, { ...options }, false));
+    return flattened(this.#groups({ ...options }));
+  }
+
+  #groups(options: ReadOptions): Entries<Group> {
+    if (options.reverse === true) return readBackwards(this.#logs, this.#log, options);
+    return readForwards(this.#logs, this.#log, options, false);
   }
 
   /**
@@ -375,6 +386,11 @@ export class LogReader implements ReadableLog {
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);
-    return flattened(readForwards(this.#logs, this.#log, { ...options }, true));
+    return interruptible((ended) => flattened(this.#followedGroups({ ...options }, ended)));
+  }
+
+  #followedGroups(options: FollowOptions, ended: AbortSignal): Entries<Group> {
+    const groupsUntil = (signal: AbortSignal) => readForwards(this.#logs, this.#log, { ...options, signal }, true);
+    return untilAborted([ended, options.signal], groupsUntil);
   }
 }

@@ -13,7 +13,10 @@ import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 export interface LogEntry {
   /** The entry's place in its log, from 1. */
   readonly index: number;
-  /** The entry's bytes. You may keep them: they hold at most 8 KiB of memory, or four times their size. */
+  /**
+   * The entry's bytes. You may keep them: they hold at most 8 KiB of memory, or four times their size. Below 4 KiB
+   * they may share a buffer that cannot be transferred, like any small Buffer. Transfer `new Uint8Array(bytes)` then.
+   */
   readonly bytes: Buffer;
 }
 

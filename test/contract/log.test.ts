@@ -3,13 +3,16 @@
  * meets real clusters in ../e2e/replicated-log.test.ts, and simulated ones in ../sim/system/contract-scenario.ts.
  */
 import assert from 'node:assert/strict';
-import { PassThrough } from 'node:stream';
+import { once } from 'node:events';
+import { PassThrough, Readable } from 'node:stream';
 import { describe, type TestContext, test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { DurableLog, type Log } from '../../src/journal.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { LocalLogs } from '../apps/logs/local-logs.ts';
 import { rotation } from '../harness/rotation.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { assertIndependent, assertWholeDespiteDetaching, bytesOf, MIXED } from '../harness/transfers.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { Model } from './model.ts';
 
@@ -227,6 +230,41 @@ for (const [kind, prepare] of Object.entries(KINDS))
       await suspended.next();
       await log.close();
       assert.deepEqual([(await waiting).done, (await suspended.next()).done], [true, true]);
+    });
+
+    test('lets no entry share the fate of another that is transferred', async (context) => {
+      const log = await open(context);
+      await log.saveSnapshot(() => ({ index: 0, pieces: MIXED }));
+      await log.appendBatch(MIXED);
+      async function* oneByOne(): AsyncGenerator<Buffer> {
+        for (let index = 1; index <= MIXED.length; index++) yield (await log.get(index))!;
+      }
+      for (const check of [assertIndependent, assertWholeDespiteDetaching]) {
+        await check(bytesOf(log.read()), MIXED);
+        await check(bytesOf(log.read({ reverse: true })), [...MIXED].reverse());
+        await check(bytesOf(log.read({ limit: 3 })), MIXED.slice(0, 3));
+        await check(bytesOf(log.follow()), MIXED);
+        await check((await log.loadSnapshot())!, MIXED);
+        await check(oneByOne(), MIXED);
+      }
+    });
+
+    test('ends the wait of a follower whose iteration is ended', async (context) => {
+      const log = await open(context);
+      const follower = log.follow();
+      const waiting = follower.next();
+      await turn();
+      await follower.return();
+      assert.equal((await waiting).done, true);
+    });
+
+    test('ends the wait of a follower whose stream is destroyed, with or without an error', async (context) => {
+      const log = await open(context);
+      const streams = [Readable.from(log.follow()).resume(), Readable.from(log.follow()).resume()] as const;
+      await turn();
+      await once(streams[0].destroy(), 'close');
+      const error = new Error('the browser has left');
+      assert.deepEqual(await once(streams[1].destroy(error), 'error'), [error]);
     });
 
     test('reads large entries in reverse behind many small ones', async (context) => {

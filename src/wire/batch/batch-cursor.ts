@@ -3,13 +3,11 @@
  * checksums. A no-op batch is the placeholder of entries that a repair has marked as lost. The cursor visits those
  * entries too, so that no reader can pass over them by mistake.
  */
-import { bufferView } from '../../base/bytes.ts';
-import { maxPinnedBytesOf } from '../../base/unpinned.ts';
+import { asBuffer, bufferView } from '../../base/bytes.ts';
+import { copyOf, MIN_OWN_BYTES, SLAB_BYTES, sharedCopyOf } from '../../base/unpinned.ts';
 import { u32At } from '../byte-reader.ts';
 import { ENTRY_HEADER_BYTES } from './entries.ts';
 import { BATCH_HEADER_BYTES, badBatch, readBatchHeader } from './envelope.ts';
-
-const SHARED_COPY_BYTES = maxPinnedBytesOf(0);
 
 export class BatchCursor {
   /** The log of the current entry. */
@@ -53,21 +51,19 @@ export class BatchCursor {
   }
 
   /**
-   * Returns a copy of the current entry that a caller may keep (base/unpinned.ts). Allocating costs more than copying,
-   * so small entries are copied together with those that follow.
+   * Returns a copy of an entry that a caller may keep (base/unpinned.ts). It is the current entry, unless the offsets of
+   * an earlier one are given. Allocating costs more than copying, so small entries are copied together with those that
+   * are likely to be asked for next.
    */
-  keep(): Buffer {
-    const length = this.end - this.start;
-    // A caller may have transferred the copy to another thread. Its length is then 0, so it is replaced too.
-    if (this.#copy === null || this.end > this.#copyEnd || this.#copy.byteLength === 0) {
-      const isSmall = 2 * length <= SHARED_COPY_BYTES;
-      this.#copyStart = this.start;
-      this.#copyEnd = isSmall ? Math.min(this.start + SHARED_COPY_BYTES, this.#bytes.length) : this.end;
-      const copy = Buffer.allocUnsafeSlow(this.#copyEnd - this.#copyStart);
-      copy.set(this.#bytes.subarray(this.#copyStart, this.#copyEnd));
-      this.#copy = copy.buffer;
+  keep(start = this.start, end = this.end): Buffer {
+    if (end - start >= MIN_OWN_BYTES) return asBuffer(copyOf(this.#bytes.subarray(start, end)));
+    // A copy that was detached has the length 0, so it is replaced too.
+    if (this.#copy === null || start < this.#copyStart || end > this.#copyEnd || this.#copy.byteLength === 0) {
+      this.#copyStart = start < this.start ? Math.max(0, end - SLAB_BYTES) : start;
+      this.#copyEnd = Math.min(this.#copyStart + SLAB_BYTES, this.#bytes.length);
+      this.#copy = sharedCopyOf(this.#bytes.subarray(this.#copyStart, this.#copyEnd));
     }
-    return bufferView(this.#copy, this.start - this.#copyStart, length);
+    return bufferView(this.#copy, start - this.#copyStart, end - start);
   }
 
   #enterBatch(): void {

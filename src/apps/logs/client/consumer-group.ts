@@ -11,6 +11,7 @@
 import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { interruptible, untilAborted } from '../../../base/interruptible.ts';
 import { checkArgument, FUNCTION, integer, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { type DeadLetter, encodeDeadLetter } from '../format/dead-letter.ts';
@@ -241,10 +242,14 @@ export class ConsumerGroup<Value = Uint8Array> {
    * @example for await (const message of group.consume({ signal })) await message.ack();
    * @throws RANGE_GONE if unhandled records were trimmed (see `skipTrimmed`); GROUP_GONE, FULL, BAD_OPTION, CLOSED.
    */
-  async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message<Value>, void> {
+  consume(options: ConsumeOptions = {}): AsyncGenerator<Message<Value>, void> {
+    return interruptible((ended) => this.#consume(options, ended));
+  }
+
+  async *#consume(options: ConsumeOptions, ended: AbortSignal): AsyncGenerator<Message<Value>, void> {
     checkConsumeOptions(options);
     const { service } = this.#access;
-    const { signal, end } = beginLoop(service, options.signal);
+    const { signal, end } = beginLoop(service, options.signal, ended);
     const fetched: Taken[] = [];
     let current: Taken | null = null;
     const watch: Watch = (message, reservation) => watchMessage(message, reservation, service, options.signal);
@@ -298,10 +303,15 @@ export class ConsumerGroup<Value = Uint8Array> {
    * @example for await (const { index, deliveries } of group.deadLetters()) console.log(index, deliveries);
    * @throws GROUP_GONE if there is no such group; NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async *deadLetters(): AsyncGenerator<DeadLetter & { readonly value: Value }, void> {
+  deadLetters(): AsyncGenerator<DeadLetter & { readonly value: Value }, void> {
+    return interruptible((ended) => untilAborted([ended], () => this.#deadLetters(ended)));
+  }
+
+  async *#deadLetters(signal: AbortSignal): AsyncGenerator<DeadLetter & { readonly value: Value }, void> {
     const decode = this.#decode;
-    const { letters } = await this.#letters();
-    for await (const page of readLetters(this.#access.read, { log: this.#log, group: this.name }, letters))
+    const read = (query: Uint8Array): Promise<Uint8Array> => this.#access.read(query, { signal });
+    const { letters } = await this.#letters(read);
+    for await (const page of readLetters(read, { log: this.#log, group: this.name }, letters))
       for (const { letter } of page)
         yield {
           ...letter,
@@ -321,7 +331,7 @@ export class ConsumerGroup<Value = Uint8Array> {
   async retryDeadLetters(): Promise<Retried> {
     const log = this.#log;
     const { sender, read } = this.#access;
-    const { id, letters } = await this.#letters();
+    const { id, letters } = await this.#letters(read);
     const operation = { kind: GROUP_OPERATION.sendBack, log, id, logId: letters.logId };
     let count = 0;
     let after = 0;
@@ -391,10 +401,8 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /** Looks up where the group's dead letters are. Does not create a missing group, since the name may be misspelled. */
-  async #letters(): Promise<{ id: number; letters: DeadLetterRange }> {
-    const found = GROUP_LETTERS.decode(
-      await this.#access.read(LETTERS_QUERY.encode({ log: this.#log, group: this.name })),
-    );
+  async #letters(read: GroupAccess['read']): Promise<{ id: number; letters: DeadLetterRange }> {
+    const found = GROUP_LETTERS.decode(await read(LETTERS_QUERY.encode({ log: this.#log, group: this.name })));
     if (found === null) throw new ScriptoriumError('GROUP_GONE', `${this.#log} has no group ${this.name}`);
     return found;
   }

@@ -1,5 +1,7 @@
 /** Decoders, which turn the bytes of a named log's records into the `value` that readers see. */
-import { unpinned } from '../../../base/unpinned.ts';
+import { BufferPool } from '../../../base/buffer-pool.ts';
+import { compactCopyOf, copyOf, MIN_OWN_BYTES } from '../../../base/unpinned.ts';
+import { PAGE_BYTES } from '../format/flushed-page.ts';
 import type { LogRecord } from '../format/queries.ts';
 
 /** Decodes the bytes of a record into its value. */
@@ -22,18 +24,12 @@ export const asBytes: Decoder<Uint8Array> = (bytes) => bytes;
 const UTF8 = new TextDecoder();
 export const asJson: Decoder<unknown> = (bytes) => JSON.parse(UTF8.decode(bytes));
 
-/** Returns the record with bytes that do not keep its whole page alive. */
-export function unpinnedRecord(record: LogRecord): LogRecord {
-  const { logId, index, timestampMillis, bytes } = record;
-  const own = unpinned(bytes);
-  return own === bytes ? record : { logId, index, timestampMillis, bytes: own };
+/** Returns the record with bytes that neither keep its page alive, nor give that page away if they are transferred. */
+export function unpinnedRecord({ logId, index, timestampMillis, bytes }: LogRecord): LogRecord {
+  return { logId, index, timestampMillis, bytes: compactCopyOf(bytes) };
 }
 
-/** Returns the record as a reader gets it, with its decoded `value` unless the decoder is the default one. */
-export const withValue = <Value>(inPage: LogRecord, decode: Decoder<Value>): RecordOf<Value> =>
-  decoded(unpinnedRecord(inPage), decode);
-
-/** Like `withValue`, for a record that is already unpinned. */
+/** Returns an unpinned record as a reader gets it, with its decoded `value` unless the decoder is the default one. */
 const decoded = <Value>(record: LogRecord, decode: Decoder<Value>): RecordOf<Value> =>
   (decode === asBytes ? record : { value: decode(record.bytes), ...record }) as RecordOf<Value>;
 
@@ -59,14 +55,34 @@ export async function* batchesIn<Value>(pages: Pages, decode: Decoder<Value>): A
   for await (const page of pages) yield* batchOf(page, decode);
 }
 
-/** Yields, for each page, a generator that decodes a record only when it is asked for. */
+/** Yields, for each page, a generator that decodes a record only when it is asked for, and ends at an abort. */
 export async function* recordsIn<Value>(
   pages: Pages,
   decode: Decoder<Value>,
+  signal?: AbortSignal,
 ): AsyncGenerator<Generator<RecordOf<Value>, void>> {
-  for await (const page of pages) yield eachOf(page, decode);
+  for await (const page of pages) yield eachOf(page, decode, signal);
 }
 
-function* eachOf<Value>(page: readonly LogRecord[], decode: Decoder<Value>): Generator<RecordOf<Value>, void> {
-  for (const record of page) yield decoded(record, decode);
+const spares = new BufferPool(4 * PAGE_BYTES);
+
+/**
+ * The reader may detach the buffer of one record while the records that share it are still to come (base/unpinned.ts).
+ * Those are then restored from a spare copy in pooled memory, which costs far less than a buffer for each record.
+ */
+function* eachOf<Value>(
+  page: readonly LogRecord[],
+  decode: Decoder<Value>,
+  signal: AbortSignal | undefined,
+): Generator<RecordOf<Value>, void> {
+  const starts = [0];
+  for (const { bytes } of page) starts.push(starts.at(-1)! + (bytes.length < MIN_OWN_BYTES ? bytes.length : 0));
+  const spare = spares.take(starts.at(-1)!);
+  for (let at = 0; at < page.length; at++) if (starts[at]! < starts[at + 1]!) spare.set(page[at]!.bytes, starts[at]);
+  for (let at = 0; at < page.length && signal?.aborted !== true; at++) {
+    const record = page[at]!;
+    if (record.bytes.length > 0) yield decoded(record, decode);
+    else yield decoded({ ...record, bytes: copyOf(spare.subarray(starts[at], starts[at + 1])) }, decode);
+  }
+  spares.give(spare);
 }

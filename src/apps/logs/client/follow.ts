@@ -3,7 +3,6 @@
  * to one read. Each page is requested only after the previous one is consumed, so a slow follower holds just one page.
  * Only a follower that catches up quickly fetches a few pages ahead (read-plan.ts).
  */
-import { onAbort } from '../../../base/abort.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
 import {
   CHANGES,
@@ -15,8 +14,7 @@ import {
   type Page,
 } from '../format/queries.ts';
 import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from './long-polls.ts';
-import { beginLoop } from './loop.ts';
-import { type PageFetcher, readPage } from './page-fetcher.ts';
+import { batchesOf, type PageFetcher, readPage } from './page-fetcher.ts';
 import type { Position } from './position.ts';
 
 /**
@@ -43,37 +41,7 @@ export function pollsOfLogs(service: LogService, deadlineMillis: number | undefi
 export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal): Promise<Page> =>
   readPage((query) => reads.ask(query, signal), position.query());
 
-/**
- * Yields the records of all pages one by one, until `signal` is aborted or the service stops.
- * @param pages Yields the pages. It gets a separate signal, which is also aborted when this generator ends.
- * @param toItem Turns a record into what is yielded. Its error ends the iteration.
- * @param closed Ends the iteration too. A service that stops then does not wait for the body of the caller's loop.
- */
-export async function* recordsUntil<Record, Item>(
-  service: LogService,
-  signal: AbortSignal | undefined,
-  pages: (signal: AbortSignal) => AsyncIterable<readonly Record[]>,
-  toItem: (record: Record) => Item,
-  closed?: AbortSignal,
-): AsyncGenerator<Item, void> {
-  if (signal?.aborted === true || closed?.aborted === true) return;
-  const own = beginLoop(service, signal);
-  const ignoreClose = onAbort(closed, own.end);
-  try {
-    for await (const records of pages(own.signal))
-      for (const record of records) {
-        if (own.signal.aborted) return;
-        yield toItem(record);
-      }
-  } catch (error) {
-    if (!own.signal.aborted) throw error;
-  } finally {
-    ignoreClose();
-    own.end();
-  }
-}
-
-/** Yields the records of one log from `position` on, a page at a time. Ends after the last page of a closed log. */
+/** Yields the records of one log from `position` on, unpinned and in batches. Ends after the last page of a closed log. */
 export async function* pagesOfLog(
   reads: LongPolls,
   pages: PageFetcher,
@@ -98,7 +66,7 @@ export async function* pagesOfLog(
   // Later pages are checked against both, so that a trim or a deletion during a wait does not go unnoticed.
   for (let page = await pageAt(reads, position, signal); ; page = await after(page)) {
     position.pass(page);
-    yield page.records;
+    yield* batchesOf(page);
     if (page.isClosed && page.end === page.nextIndex) return;
   }
 }

@@ -3,7 +3,7 @@
  * are normally in the group's log. For a dead letter ("letter" for short), they are in the group's dead-letter log.
  */
 import { asBuffer } from '../../../base/bytes.ts';
-import { unpinned } from '../../../base/unpinned.ts';
+import { copyOf } from '../../../base/unpinned.ts';
 import { type DeadLetter, parseDeadLetter } from '../format/dead-letter.ts';
 import { logIdAt } from '../format/epochs.ts';
 import type { DeadLetterRange, Located, Offer } from '../format/groups.ts';
@@ -62,7 +62,7 @@ export async function* readLetters(
     if (id !== logId || records.length === 0) return;
     next = records.at(-1)!.index + 1;
     yield records.flatMap(({ index: at, bytes }) => {
-      const letter = letterIn(unpinned(bytes));
+      const letter = letterIn(bytes);
       return at < end && letter?.log === owner.log && letter.group === owner.group ? [{ at, letter }] : [];
     });
   }
@@ -70,7 +70,8 @@ export async function* readLetters(
 
 function letterIn(record: Uint8Array): DeadLetter | null {
   try {
-    return parseDeadLetter(record);
+    const letter = parseDeadLetter(record);
+    return { ...letter, bytes: copyOf(letter.bytes) };
   } catch {
     return null;
   }

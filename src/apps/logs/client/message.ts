@@ -2,7 +2,7 @@
 
 import type { ScriptoriumError } from '../../../base/errors.ts';
 import { checkArgument, integer, optionsCheck } from '../../../base/options.ts';
-import { unpinned } from '../../../base/unpinned.ts';
+import { copyOf } from '../../../base/unpinned.ts';
 import { GROUP_OPERATION } from '../format/groups.ts';
 import type { LogRecord } from '../format/queries.ts';
 import type { Decoder } from './decoder.ts';
@@ -56,7 +56,7 @@ export class Message<Value = Uint8Array> implements LogRecord {
     this.logId = record.logId;
     this.index = record.index;
     this.timestampMillis = record.timestampMillis;
-    this.bytes = unpinned(record.bytes);
+    this.bytes = copyOf(record.bytes);
     this.deliveries = reservation.deliveries;
     this.token = reservation.token;
     this.#reservation = reservation;

@@ -7,6 +7,7 @@
 import { isBytes } from '../../../base/bytes.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { flattened } from '../../../base/flattened.ts';
+import { interruptible, untilAborted } from '../../../base/interruptible.ts';
 import {
   BOOLEAN,
   checkArgument,
@@ -22,6 +23,7 @@ import {
   SIGNAL,
   TIME,
 } from '../../../base/options.ts';
+import { copyOf, MIN_OWN_BYTES } from '../../../base/unpinned.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import {
@@ -49,9 +51,10 @@ import { type LogReader, READERS, READERS_QUERY } from '../format/readers.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import type { Crowd } from './crowd.ts';
-import { batchesIn, type Decoder, type RecordOf, recordsIn, withValue } from './decoder.ts';
-import { pagesOfLog, recordsUntil } from './follow.ts';
+import { batchesIn, type Decoder, type RecordOf, recordsIn } from './decoder.ts';
+import { pagesOfLog } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
+import { looping } from './loop.ts';
 import type { Message } from './message.ts';
 import type { OrderedChanges } from './ordered-changes.ts';
 import type { PageFetcher } from './page-fetcher.ts';
@@ -531,7 +534,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
     if (index === 0) return null;
     try {
       for await (const [record] of this.#pages({ from: index, limit: 1 }))
-        if (record !== undefined) return record.bytes;
+        if (record !== undefined) return record.bytes.length < MIN_OWN_BYTES ? copyOf(record.bytes) : record.bytes;
     } catch (error) {
       if (!['RANGE_GONE', 'BEYOND_TAIL'].includes(codeOf(error))) throw error;
     }
@@ -548,7 +551,7 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void, undefined> {
-    return flattened(recordsIn(this.#pages(options), this.#decode));
+    return interruptible((ended) => flattened(recordsIn(this.#pagesUntil(options, ended), this.#decode)));
   }
 
   /**
@@ -564,17 +567,24 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   readBatches(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>[], void, undefined> {
-    return batchesIn(this.#pages(options), this.#decode);
+    return interruptible((ended) => batchesIn(this.#pagesUntil(options, ended), this.#decode));
   }
 
-  #pages(options: ReadOptions): AsyncGenerator<readonly LogRecord[], void> {
+  #pagesUntil(options: ReadOptions, ended: AbortSignal): AsyncGenerator<readonly LogRecord[], void> {
+    const pages = this.#pages(options, ended);
+    return untilAborted([ended], () => pages);
+  }
+
+  #pages(options: ReadOptions, signal?: AbortSignal): AsyncGenerator<readonly LogRecord[], void> {
     checkReadOptions(options);
     const { from = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY } = options;
-    const fetchPage = this.#access.pages.forReader((query) => this.#open.read(query));
+    const ask = (query: Uint8Array): Promise<Uint8Array> => this.#open.read(query, signal && { signal });
+    const fetchPage = this.#access.pages.forReader(ask, signal);
     if (options.reverse !== true) return pagesUpToEnd(fetchPage, positionIn(this.name, options), limit);
     if ((options.after ?? options.since) !== undefined)
       throw badOption('the option `reverse` cannot be combined with `after` or `since`');
-    return pagesInReverse(fetchPage, this.name, () => this.status(), from, limit);
+    const status = async (): Promise<LogStatus> => LOG_STATUS.decode(await ask(STATUS_QUERY.encode(this.name)));
+    return pagesInReverse(fetchPage, this.name, status, from, limit);
   }
 
   /**
@@ -589,8 +599,10 @@ export class NamedLog<Value = Uint8Array> implements Log {
     checkFollowOptions(options);
     const { service, follows, pages } = this.#access;
     const position = positionIn(this.name, options);
-    const pagesUntil = (signal: AbortSignal) => pagesOfLog(follows, pages, position, signal);
-    return recordsUntil(service, options.signal, pagesUntil, (record) => withValue(record, this.#decode), this.#closed);
+    const { signal: stop } = options;
+    const groupsUntil = (signal: AbortSignal) =>
+      recordsIn(pagesOfLog(follows, pages, position, signal), this.#decode, signal);
+    return interruptible((ended) => flattened(looping(service, [ended, stop], groupsUntil, this.#closed)));
   }
 }
 

@@ -13,6 +13,8 @@
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { flattened } from '../../../base/flattened.ts';
+import { interruptible, untilAborted } from '../../../base/interruptible.ts';
 import { checkArgument, FUNCTION, matching, optionsCheck } from '../../../base/options.ts';
 import { forEachShard, SERVICE_OR_SHARDS } from '../../../node/client/by-shard.ts';
 import { CALL_RULES, type LogService } from '../../../node/client/log-service.ts';
@@ -20,10 +22,11 @@ import type { Sharded } from '../../../node/client/sharded.ts';
 import { HIDDEN_PREFIX, isHidden } from '../format/hidden-logs.ts';
 import { NAMES } from '../format/names.ts';
 import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
-import { LIST_QUERY } from '../format/queries.ts';
+import { LIST_QUERY, type LogRecord } from '../format/queries.ts';
 import { Crowd } from './crowd.ts';
-import { asBytes, type Decoder } from './decoder.ts';
-import { pollsOfLogs, recordsUntil } from './follow.ts';
+import { asBytes, type Decoder, recordsIn } from './decoder.ts';
+import { pollsOfLogs } from './follow.ts';
+import { looping } from './loop.ts';
 import { type Access, LOG_NAME, NamedLog } from './named-log.ts';
 import { OrderedChanges } from './ordered-changes.ts';
 import { PageFetcher } from './page-fetcher.ts';
@@ -115,10 +118,14 @@ export class NamedLogs {
    * @example for await (const name of logs.list({ prefix: 'order-' })) console.log(name);
    * @throws BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async *list(options: ListOptions = {}): AsyncGenerator<string, void> {
+  list(options: ListOptions = {}): AsyncGenerator<string, void> {
+    return interruptible((ended) => untilAborted([ended], () => this.#list(options, ended)));
+  }
+
+  async *#list(options: ListOptions, signal: AbortSignal): AsyncGenerator<string, void> {
     checkListOptions(options);
     const { prefix = '', after = '' } = options;
-    const lists = this.#shards.shards.map((access) => namesIn(access, prefix, after));
+    const lists = this.#shards.shards.map((access) => namesIn(access, prefix, after, signal));
     yield* lists.length === 1 ? lists[0]! : inOrder(lists);
   }
 
@@ -128,7 +135,11 @@ export class NamedLogs {
    * @example for await (const { log, index } of logs.follow({ prefix: 'order-', signal })) console.log(log, index);
    * @throws BAD_OPTION, CLOSED. Without the option `onGap`, also RANGE_GONE, LOG_DELETED and BEYOND_TAIL.
    */
-  async *follow(options: PrefixFollowOptions = {}): AsyncGenerator<NamedRecord, void> {
+  follow(options: PrefixFollowOptions = {}): AsyncGenerator<NamedRecord, void> {
+    return interruptible((ended) => flattened(this.#follow(options, ended))) as AsyncGenerator<NamedRecord, void>;
+  }
+
+  async *#follow(options: PrefixFollowOptions, ended: AbortSignal): AsyncGenerator<Generator<LogRecord, void>, void> {
     checkPrefixFollowOptions(options);
     const after = [...(options.after ?? [])].map((record) => recordIdOf(record));
     const followers = this.#shards.shards.map((access) => {
@@ -136,11 +147,11 @@ export class NamedLogs {
       return new PrefixFollower(access.follows, { ...options, after: own });
     });
     // The shards of a machine stop together, so it is enough to watch the first shard for a stop.
-    const pagesUntil = (signal: AbortSignal) => {
+    const groupsUntil = (signal: AbortSignal) => {
       const pages = followers.map((follower) => follower.pages(signal));
-      return pages.length === 1 ? pages[0]! : asTheyCome(pages);
+      return recordsIn(pages.length === 1 ? pages[0]! : asTheyCome(pages), asBytes, signal);
     };
-    yield* recordsUntil(this.#shards.shards[0]!.service, options.signal, pagesUntil, (record) => record);
+    yield* looping(this.#shards.shards[0]!.service, [ended, options.signal], groupsUntil);
   }
 
   /**
@@ -165,9 +176,14 @@ export class NamedLogs {
 }
 
 /** Yields the sorted names of one shard's logs. */
-async function* namesIn({ read }: Access, prefix: string, after: string): AsyncGenerator<string, void> {
+async function* namesIn(
+  { read }: Access,
+  prefix: string,
+  after: string,
+  signal: AbortSignal,
+): AsyncGenerator<string, void> {
   for (let last = after; ; ) {
-    const names = NAMES.decode(await read(LIST_QUERY.encode({ prefix, after: last })));
+    const names = NAMES.decode(await read(LIST_QUERY.encode({ prefix, after: last }), { signal }));
     if (names.length === 0) return;
     for (const name of names) yield name;
     last = names.at(-1) as string;

@@ -3,10 +3,10 @@
  *
  * A reader may keep a record for ever, so a record must never be a view of pooled memory. A copy for each record would
  * be slow for small records. One copy for a whole page would let a single record keep a megabyte alive. So neighbouring
- * records are copied together, as many as `unpinned` allows to share a buffer, and each record is a view of that copy.
+ * small records are copied together, as far as base/unpinned.ts allows, and each is a view of that copy.
  */
 import { bufferView } from '../../../base/bytes.ts';
-import { copyOf, maxPinnedBytesOf } from '../../../base/unpinned.ts';
+import { copyOf, MIN_OWN_BYTES, SLAB_BYTES, sharedCopyOf } from '../../../base/unpinned.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
 import { type Lineage, logIdAt } from '../format/epochs.ts';
 import { PAGE_BYTES } from '../format/flushed-page.ts';
@@ -56,7 +56,10 @@ export class OwnRecords {
       const start = this.#offset;
       if (start === 0) this.#millis = oldestMillis;
       const end = endOfNeighbours(bytes, start);
-      this.#decode(isOwn ? bytes : copyOf(bytes.subarray(start, end)), batch);
+      const stored = bytes.subarray(start, end);
+      if (isOwn) this.#decode(stored, stored.buffer, stored.byteOffset, batch);
+      else if (u32At(stored, 0) < MIN_OWN_BYTES) this.#decode(stored, sharedCopyOf(stored), 0, batch);
+      else this.#decode(stored, copyOf(stored.subarray(RECORD_HEADER_BYTES)).buffer, -RECORD_HEADER_BYTES, batch);
       batchBytes += end - start;
       this.#offset = end < bytes.length ? end : 0;
       if (this.#offset === 0) this.#run++;
@@ -64,16 +67,16 @@ export class OwnRecords {
     return batch;
   }
 
-  #decode(copy: Uint8Array, batch: LogRecord[]): void {
-    const { buffer: memory, byteOffset: offset } = copy;
-    const { length } = copy;
+  /** The records get views of `memory`, in which the bytes of `stored` lie shifted by `offset`. */
+  #decode(stored: Uint8Array, memory: ArrayBufferLike, offset: number, batch: LogRecord[]): void {
+    const { length } = stored;
     const log = this.#log;
     let index = this.#index;
     let timestampMillis = this.#millis;
     for (let at = 0; at < length; index++) {
-      const end = recordAfter(copy, at);
+      const end = recordAfter(stored, at);
       const bytes = bufferView(memory, offset + at + RECORD_HEADER_BYTES, end - at - RECORD_HEADER_BYTES);
-      timestampMillis = recordTime(copy, at) || timestampMillis;
+      timestampMillis = recordTime(stored, at) || timestampMillis;
       batch.push({ logId: logIdAt(log, index), index, timestampMillis, bytes });
       at = end;
     }
@@ -85,13 +88,8 @@ export class OwnRecords {
 /** Returns the offset at which the records end that may share a buffer with the record at `start`. */
 function endOfNeighbours(run: Uint8Array, start: number): number {
   let end = recordAfter(run, start);
-  let shortestBytes = u32At(run, start);
-  while (end < run.length) {
-    const bytes = u32At(run, end);
-    shortestBytes = Math.min(shortestBytes, bytes);
-    const next = end + RECORD_HEADER_BYTES + bytes;
-    if (next - start > maxPinnedBytesOf(shortestBytes)) break;
-    end = next;
-  }
+  if (u32At(run, start) >= MIN_OWN_BYTES) return end;
+  while (end < run.length && u32At(run, end) < MIN_OWN_BYTES && recordAfter(run, end) - start <= SLAB_BYTES)
+    end = recordAfter(run, end);
   return end;
 }

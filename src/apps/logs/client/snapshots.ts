@@ -4,6 +4,8 @@
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { interruptible, untilAborted } from '../../../base/interruptible.ts';
+import type { CallOptions } from '../../../node/client/log-service.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import {
   beyondTail,
@@ -26,6 +28,7 @@ import {
 } from '../format/hidden-logs.ts';
 import { type Answer, OPERATION, STATUS } from '../format/operations.ts';
 import { LOG_STATUS, SNAPSHOT_QUERY, STATUS_QUERY } from '../format/queries.ts';
+import { asBytes, recordsIn } from './decoder.ts';
 import type { OrderedChanges } from './ordered-changes.ts';
 import type { PageFetcher } from './page-fetcher.ts';
 import { pagesUpToEnd } from './pages.ts';
@@ -37,7 +40,7 @@ interface Access {
   readonly sender: Sender;
   readonly changes: OrderedChanges;
   readonly pages: PageFetcher;
-  read(query: Uint8Array): Promise<Uint8Array>;
+  read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
 /** The log that a snapshot or an import is for, and the fence of its writer. */
@@ -72,21 +75,28 @@ export class Snapshots {
     const stored = await this.#stored(log);
     if (stored === null) return null;
     const { index, byteLength } = stored;
-    return { index, byteLength, [Symbol.asyncIterator]: () => this.#piecesOf(log, stored) };
+    const piecesUntil = (ended: AbortSignal) => untilAborted([ended], () => this.#piecesOf(log, stored, ended));
+    return { index, byteLength, [Symbol.asyncIterator]: () => interruptible(piecesUntil) };
   }
 
   async #stored(log: string): Promise<StoredSnapshot | null> {
     return SNAPSHOT.decode(await this.#access.read(SNAPSHOT_QUERY.encode(log)));
   }
 
-  async *#piecesOf(log: string, { hiddenLog, count }: StoredSnapshot): AsyncGenerator<Buffer, void> {
+  async *#piecesOf(
+    log: string,
+    { hiddenLog, count }: StoredSnapshot,
+    signal: AbortSignal,
+  ): AsyncGenerator<Buffer, void> {
     const { pages, read } = this.#access;
+    const fetchPage = pages.forReader((query) => read(query, { signal }), signal);
     let left = count;
     try {
-      for await (const records of pagesUpToEnd(pages.forReader(read), new Position(hiddenLog, 0, 0), count)) {
-        left -= records.length;
-        for (const { bytes } of records) yield bytes;
-      }
+      for await (const records of recordsIn(pagesUpToEnd(fetchPage, new Position(hiddenLog, 0, 0), count), asBytes))
+        for (const { bytes } of records) {
+          left -= 1;
+          yield bytes;
+        }
     } catch (error) {
       if (codeOf(error) !== 'LOG_DELETED') throw error;
     }

@@ -72,7 +72,10 @@ export interface LogRecord extends RecordPlace {
    * When the record was appended, by the cluster's clock, in milliseconds since 1970. It never decreases within a log.
    */
   readonly timestampMillis: number;
-  /** The content. You may keep it: it holds at most 8 KiB of memory, or four times its size. */
+  /**
+   * The record's bytes. You may keep them: they hold at most 8 KiB of memory, or four times their size. Below 4 KiB
+   * they may share a buffer that cannot be transferred, like any small Buffer. Transfer `new Uint8Array(bytes)` then.
+   */
   readonly bytes: Buffer;
 }
 

@@ -9,8 +9,8 @@
  * rollback reports.
  */
 
-import { onAbort } from '../../../base/abort.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { interruptible } from '../../../base/interruptible.ts';
 import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
 import { forEachShard, isSharded, SERVICE_OR_SHARDS } from '../../../node/client/by-shard.ts';
 import {
@@ -20,6 +20,7 @@ import {
   type ProposeOptions,
 } from '../../../node/client/log-service.ts';
 import type { Sharded } from '../../../node/client/sharded.ts';
+import { looping } from '../../logs/client/loop.ts';
 import type { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
 import type { EventSchemas, Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
@@ -249,7 +250,7 @@ function routingClient<Of extends MachineType>(
     byName((name, input, options: CallOptions = NO_OPTIONS) => routed(field, name, input, options));
   const watch = byName((name, input, options: WatchOptions = NO_OPTIONS) => {
     checkWatchOptions(options);
-    return interruptible(services[0]!, options.signal, async function* (signal) {
+    return watching(services[0]!, options.signal, async function* (signal) {
       const answers = routed('watch', name, input, { signal }) as Promise<AsyncIterable<unknown>>;
       yield* await answers.catch((error: unknown) => (signal.aborted ? [] : Promise.reject(error)));
     });
@@ -325,7 +326,7 @@ function clientOf<Of extends MachineType>(service: LogService): MachineClient<Of
   function watch(name: string, input: unknown, options: WatchOptions = NO_OPTIONS): AsyncGenerator<unknown, void> {
     checkWatchOptions(options);
     const call = callOf(name, input);
-    return interruptible(service, options.signal, async function* (signal) {
+    return watching(service, options.signal, async function* (signal) {
       const answers =
         codeCheck === undefined
           ? watches.answers(queryOf(call), signal)
@@ -374,31 +375,9 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
   return methods;
 }
 
-/**
- * Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or `return` is called. In an
- * ordinary generator, `return` waits for a pending `next`. A watch would then not end until its answer changed.
- */
-function interruptible<Item>(
+/** Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or the caller ends it. */
+const watching = <Item>(
   service: LogService,
   signal: AbortSignal | undefined,
   items: (signal: AbortSignal) => AsyncIterable<Item>,
-): AsyncGenerator<Item, void> {
-  const own = new AbortController();
-  const generator = (async function* () {
-    const cancel = onAbort(signal, () => own.abort());
-    const release = service.onStop?.(() => own.abort());
-    try {
-      if (signal?.aborted !== true) yield* items(own.signal);
-    } finally {
-      cancel();
-      release?.();
-    }
-  })();
-  const end = generator.return.bind(generator);
-  const abortAndEnd: typeof end = (value) => {
-    own.abort();
-    return end(value);
-  };
-  // An assignment would throw in a process whose built-in prototypes are frozen.
-  return Object.defineProperty(generator, 'return', { value: abortAndEnd });
-}
+): AsyncGenerator<Item, void> => interruptible((ended) => looping(service, [ended, signal], items));

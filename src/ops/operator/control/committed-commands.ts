@@ -12,7 +12,7 @@
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { ANYTHING, BOOLEAN, FUNCTION, INDEX, optionsCheck, SIGNAL, TEXT, TIME } from '../../../base/options.ts';
-import { unpinned } from '../../../base/unpinned.ts';
+import { compactCopyOf } from '../../../base/unpinned.ts';
 import { type Batch, type DataBlobRange, type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
 import { readClusterLog, whyAbsenceIsUnproven } from '../../../net/rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID, SHARD } from '../../../net/rpc/option-rules.ts';
@@ -295,7 +295,7 @@ class Feed {
           if (lost !== null) throw lost;
           if (batch.configuration !== undefined) this.#scribes.learn(batch.firstIndex, batch.configuration);
           for (const command of reader.apply(batch, this.#from))
-            if (!this.#isAborted) yield { ...command, command: unpinned(command.command) };
+            if (!this.#isAborted) yield { ...command, command: compactCopyOf(command.command) };
           if (lastIndex(batch) >= this.#from) {
             this.#from = lastIndex(batch) + 1;
             this.#archiveFault = null;
