@@ -14,6 +14,7 @@ import { assert } from '../core/assert.ts';
 import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 import { codeOf } from './file-errors.ts';
 import {
+  BATCH_ENTRIES,
   beyondTail,
   closed,
   type LogEntry,
@@ -70,7 +71,7 @@ export interface LogSnapshot extends SavedSnapshot {
 }
 
 type Entries<Entry = LogEntry> = AsyncGenerator<Entry, void, undefined>;
-/** The entries of one chunk of batches. */
+/** Entries of one chunk of batches. A group reports lost entries only before its first entry. */
 type Group<Entry = LogEntry> = Generator<Entry, void, undefined>;
 /** Where an entry lies in its chunk. */
 type Place = Pick<BatchCursor, 'index' | 'start' | 'end'>;
@@ -133,9 +134,15 @@ async function* readForwards(
   if (isFollowing && isBeyondTail()) await source.refresh?.();
   if (isBeyondTail()) throw beyondTail(next, log.lastIndex);
   let refreshedAt = 0;
+  /** True if the last group has ended in front of lost entries, so that its chunk needs another group. */
+  let isAtLost = false;
   function* entriesOf(cursor: BatchCursor, end: number): Group {
+    const first = next;
+    isAtLost = false;
     while (cursor.next() && cursor.index <= end && !cuts.isBehind && !isStopped()) {
       if (cursor.index < next) continue;
+      isAtLost = cursor.isLost && next > first;
+      if (isAtLost) return;
       assert(cursor.index === next, 'a read leaves no entry out');
       next = (cursor.isLost ? Math.min(cursor.lastInBatch, end) : cursor.index) + 1;
       if (cursor.isLost) reportLost({ sublog, from: cursor.index, to: next - 1 }, options);
@@ -153,7 +160,8 @@ async function* readForwards(
       const end = Math.min(last, log.lastIndex);
       try {
         for await (const chunk of reads.chunksOf(sublog, next, end)) {
-          yield entriesOf(new BatchCursor(chunk), end);
+          do yield entriesOf(new BatchCursor(chunk), end);
+          while (isAtLost);
           if (cuts.isBehind || isStopped()) break;
         }
       } catch (error) {
@@ -183,6 +191,7 @@ async function* readBackwards(logs: Logs, log: LogState, options: ReadOptions): 
       cuts.catchUp(from);
       if ('index' in entry) yield { index: entry.index, bytes: cursor.keep(entry.start, entry.end) };
       else reportLost(entry, options);
+      if (found.length > 0 && !('index' in found.at(-1)!)) return;
     }
   }
   try {
@@ -200,11 +209,24 @@ async function* readBackwards(logs: Logs, log: LogState, options: ReadOptions): 
       }
       cuts.catchUp(from);
       assert(first > last, 'a read in reverse leaves no entry out');
-      yield entriesOf(cursor, found);
+      while (found.length > 0) yield entriesOf(cursor, found);
     }
   } catch (error) {
     cuts.catchUp(from); // A cut may be the cause.
     throw explained(logs, error);
+  }
+}
+
+/** Yields the entries of the groups in arrays. An array is filled only when it is asked for. */
+async function* inBatches(groups: Entries<Group>): Entries<LogEntry[]> {
+  for await (const group of groups) {
+    let batch: LogEntry[] = [];
+    for (const entry of group) {
+      if (batch.push(entry) < BATCH_ENTRIES) continue;
+      yield batch;
+      batch = [];
+    }
+    if (batch.length > 0) yield batch;
   }
 }
 
@@ -371,6 +393,16 @@ export class LogReader implements ReadableLog {
     return flattened(this.#groups({ ...options }));
   }
 
+  /**
+   * Like `read`, but yields arrays of consecutive entries, which is much faster for small entries.
+   * @example for await (const batch of log.readBatches({ from: 2 })) for (const { index } of batch) console.log(index);
+   * @throws RANGE_GONE and BEYOND_TAIL as for `read`; CORRUPT, ENTRIES_LOST, IO_ERROR, BAD_OPTION, CLOSED.
+   */
+  readBatches(options: ReadOptions = {}): AsyncGenerator<LogEntry[], void, undefined> {
+    checkReadOptions(options);
+    return inBatches(this.#groups({ ...options }));
+  }
+
   #groups(options: ReadOptions): Entries<Group> {
     if (options.reverse === true) return readBackwards(this.#logs, this.#log, options);
     return readForwards(this.#logs, this.#log, options, false);
@@ -387,6 +419,16 @@ export class LogReader implements ReadableLog {
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);
     return interruptible((ended) => flattened(this.#followedGroups({ ...options }, ended)));
+  }
+
+  /**
+   * Like `follow`, but yields arrays of consecutive entries. It never waits for an array to fill.
+   * @example for await (const batch of log.followBatches({ from: 2, signal })) console.log(batch.length);
+   * @throws RANGE_GONE and BEYOND_TAIL as for `follow`; CORRUPT, ENTRIES_LOST, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
+   */
+  followBatches(options: FollowOptions = {}): AsyncGenerator<LogEntry[], void, undefined> {
+    checkFollowOptions(options);
+    return interruptible((ended) => inBatches(this.#followedGroups({ ...options }, ended)));
   }
 
   #followedGroups(options: FollowOptions, ended: AbortSignal): Entries<Group> {

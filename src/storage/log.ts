@@ -52,7 +52,7 @@ export interface LogAppendOptions extends LogChangeOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Options of `read`. */
+/** Options of `read` and `readBatches`. */
 export interface LogReadOptions {
   /**
    * Index of the first entry that is wanted.
@@ -71,7 +71,7 @@ export interface LogReadOptions {
   readonly reverse?: boolean;
 }
 
-/** Options of `follow`. */
+/** Options of `follow` and `followBatches`. */
 export interface LogFollowOptions {
   /**
    * Index of the first entry that is wanted.
@@ -136,11 +136,28 @@ export interface ReadableLog {
   read(options?: LogReadOptions): AsyncGenerator<LogEntry, void, undefined>;
 
   /**
-   * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed.
+   * Like `read`, but yields arrays of consecutive entries. That is much faster for small entries, because the loop waits
+   * once for each array. An array is never empty, and its bounds have nothing to do with those of `appendBatch`. You may
+   * keep the array or any of its entries.
+   * @example for await (const batch of log.readBatches({ from: 2 })) for (const { index } of batch) console.log(index);
+   * @throws RANGE_GONE and BEYOND_TAIL as for `read`.
+   */
+  readBatches(options?: LogReadOptions): AsyncGenerator<LogEntry[], void, undefined>;
+
+  /**
+   * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed. Ending the
+   * iteration, or destroying a stream that was made from it, also ends the wait.
    * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
    * @throws RANGE_GONE if the next entry was dropped; BEYOND_TAIL if `from` is above `lastIndex + 1`.
    */
   follow(options?: LogFollowOptions): AsyncGenerator<LogEntry, void, undefined>;
+
+  /**
+   * Like `follow`, but yields arrays, as `readBatches` does. It never waits for an array to fill.
+   * @example for await (const batch of log.followBatches({ from: 2, signal })) console.log(batch.length);
+   * @throws RANGE_GONE and BEYOND_TAIL as for `follow`.
+   */
+  followBatches(options?: LogFollowOptions): AsyncGenerator<LogEntry[], void, undefined>;
 
   /**
    * Resolves with the newest complete snapshot, or with null.
@@ -218,6 +235,12 @@ export interface Log extends ReadableLog {
    */
   saveSnapshot(capture: () => CapturedState, options?: LogChangeOptions): Promise<void>;
 }
+
+/**
+ * A reader's entries are decoded in arrays of at most this length. Each minor garbage collection has to move the objects
+ * of the array that is in use, so longer arrays of small entries are slower.
+ */
+export const BATCH_ENTRIES = 512;
 
 export const FENCE = integer(0);
 export const checkChangeOptions = optionsCheck<LogChangeOptions>({ fence: FENCE });

@@ -14,7 +14,7 @@ import { rotation } from '../harness/rotation.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { assertIndependent, assertWholeDespiteDetaching, bytesOf, MIXED } from '../harness/transfers.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
-import { Model } from './model.ts';
+import { eachIn, Model } from './model.ts';
 
 type ClosableLog = Log & { close(): Promise<void> };
 
@@ -63,6 +63,8 @@ for (const [kind, prepare] of Object.entries(KINDS))
       const log = await open(context);
       assert.throws(() => log.read({ from: 0 }), { code: 'BAD_OPTION' });
       assert.throws(() => log.follow({ form: 1 } as never), { code: 'BAD_OPTION' });
+      assert.throws(() => log.readBatches({ limit: 0 }), { code: 'BAD_OPTION' });
+      assert.throws(() => log.followBatches({ from: 0 }), { code: 'BAD_OPTION' });
     });
 
     test('ends the wait of an aborted append, which keeps its place', async (context) => {
@@ -249,18 +251,42 @@ for (const [kind, prepare] of Object.entries(KINDS))
       }
     });
 
+    test('lets no entry of a batch share the fate of another that is transferred', async (context) => {
+      const log = await open(context);
+      await log.appendBatch(MIXED);
+      for (const batches of [log.readBatches(), log.followBatches()])
+        await assertIndependent(bytesOf(eachIn(batches)), MIXED);
+    });
+
+    test('yields many small entries in few batches, and a new entry without waiting for more', async (context) => {
+      const log = await open(context);
+      await log.appendBatch(Array.from({ length: 5000 }, () => Buffer.alloc(20)));
+      const follower = log.followBatches();
+      let batches = 0;
+      for (let count = 0; count < 5000; batches++) count += (await follower.next()).value!.length;
+      assert.ok(batches < 50, `${batches} batches`);
+      const [{ value }] = await Promise.all([follower.next(), log.append(Buffer.from('new'))]);
+      assert.deepEqual(
+        value?.map(({ index, bytes }) => `${index} ${bytes}`),
+        ['5001 new'],
+      );
+      await log.close();
+      assert.equal((await follower.next()).done, true);
+    });
+
     test('ends the wait of a follower whose iteration is ended', async (context) => {
       const log = await open(context);
-      const follower = log.follow();
-      const waiting = follower.next();
-      await turn();
-      await follower.return();
-      assert.equal((await waiting).done, true);
+      for (const follower of [log.follow(), log.followBatches()]) {
+        const waiting = follower.next();
+        await turn();
+        await follower.return();
+        assert.equal((await waiting).done, true);
+      }
     });
 
     test('ends the wait of a follower whose stream is destroyed, with or without an error', async (context) => {
       const log = await open(context);
-      const streams = [Readable.from(log.follow()).resume(), Readable.from(log.follow()).resume()] as const;
+      const streams = [Readable.from(log.follow()).resume(), Readable.from(log.followBatches()).resume()] as const;
       await turn();
       await once(streams[0].destroy(), 'close');
       const error = new Error('the browser has left');

@@ -31,6 +31,13 @@ async function firstOf(entries: AsyncIterable<LogEntry>, count = Number.POSITIVE
   return texts;
 }
 
+export async function* eachIn(batches: AsyncIterable<readonly LogEntry[]>): AsyncGenerator<LogEntry> {
+  for await (const batch of batches) {
+    expect('a batch is empty', batch.length === 0, false);
+    yield* batch;
+  }
+}
+
 export class Model {
   readonly #random: Random;
   readonly #maxEntryBytes: number;
@@ -212,7 +219,7 @@ export class Model {
     const refusal = reverse && from > this.#lastIndex ? null : this.#refusalOfRead(from);
     expect(
       `read(${JSON.stringify(options)})`,
-      await outcomeOf(firstOf(log.read(options))),
+      await outcomeOf(firstOf(random.chance(0.5) ? log.read(options) : eachIn(log.readBatches(options)))),
       refusal ?? found.slice(0, limit),
     );
   }
@@ -225,7 +232,8 @@ export class Model {
   async #follow(log: Log): Promise<void> {
     const from = this.#index();
     const refusal = this.#refusalOfRead(from);
-    const followed = outcomeOf(firstOf(log.follow({ from }), this.#lastIndex + 2 - from));
+    const entries = this.#random.chance(0.5) ? log.follow({ from }) : eachIn(log.followBatches({ from }));
+    const followed = outcomeOf(firstOf(entries, this.#lastIndex + 2 - from));
     if (refusal !== null) return expect(`follow from ${from}`, await followed, refusal);
     const bytes = this.#bytes();
     this.#entries.push(textOf(bytes));

@@ -131,6 +131,14 @@ for (const [where, isOld, offset] of [
         { ...FIFTIES, from: 54, to: 55 },
       ]);
     });
+    await context.test('a reader of batches gets the entries before the lost ones first', async () => {
+      for (const reverse of [false, true]) {
+        const seen: (number | 'lost')[] = [];
+        for await (const batch of log.readBatches({ reverse, onLost: () => seen.push('lost') }))
+          seen.push(...batch.map(({ index }) => index));
+        assert.deepEqual(reverse ? seen.reverse() : seen, [...range(1, 50), 'lost', ...range(61, 100)]);
+      }
+    });
     await context.test('the mark survives compaction and a backup', async () => {
       const segment = (await inspectDirectory(directory)).lost[0]!.segment!;
       const filler = log.sublog(1);

@@ -186,11 +186,9 @@ test('an import that fails leaves nothing behind, and one into a log that is in 
   await source.appendBatch([Buffer.from('one'), Buffer.from('two')]);
   const local = new LocalLogs();
   const log = local.logs.log('imported');
-  const whileReading = (act: () => Promise<unknown>): ReadableLog => ({
+  const whileReading = (act: () => Promise<unknown>): Pick<ReadableLog, 'status' | 'read' | 'loadSnapshot'> => ({
     status: () => source.status(),
     loadSnapshot: () => source.loadSnapshot(),
-    get: (index) => source.get(index),
-    follow: (options) => source.follow(options),
     async *read(options) {
       yield* source.read(options);
       await act();

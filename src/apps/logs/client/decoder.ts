@@ -48,7 +48,7 @@ function* batchOf<Value>(page: readonly LogRecord[], decode: Decoder<Value>): Ge
   if (batch.length > 0) yield batch;
 }
 
-type Pages = AsyncIterable<readonly LogRecord[]>;
+export type Pages = AsyncIterable<readonly LogRecord[]>;
 
 /** Yields each page that is not empty as one batch. */
 export async function* batchesIn<Value>(pages: Pages, decode: Decoder<Value>): AsyncGenerator<RecordOf<Value>[], void> {

@@ -51,7 +51,7 @@ import { type LogReader, READERS, READERS_QUERY } from '../format/readers.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import type { Crowd } from './crowd.ts';
-import { batchesIn, type Decoder, type RecordOf, recordsIn } from './decoder.ts';
+import { batchesIn, type Decoder, type Pages, type RecordOf, recordsIn } from './decoder.ts';
 import { pagesOfLog } from './follow.ts';
 import type { LongPolls } from './long-polls.ts';
 import { looping } from './loop.ts';
@@ -114,7 +114,7 @@ export interface ReadOptions extends LogReadOptions {
   readonly since?: number | Date;
 }
 
-/** Options of `follow`. */
+/** Options of `follow` and `followBatches`. */
 export interface FollowOptions extends LogFollowOptions, Pick<ReadOptions, 'after' | 'since'> {}
 
 /** Options of `importFrom`. */
@@ -421,7 +421,10 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * any error of reading `source`; FENCED, BAD_OPTION, FULL, MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED,
    * SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  async importFrom(source: ReadableLog, options: ImportOptions = {}): Promise<void> {
+  async importFrom(
+    source: Pick<ReadableLog, 'status' | 'read' | 'loadSnapshot'>,
+    options: ImportOptions = {},
+  ): Promise<void> {
     checkArgument('source', source, READABLE_LOG);
     checkImportOptions(options);
     const { fence = 0, onProgress = () => {} } = options;
@@ -596,13 +599,30 @@ export class NamedLog<Value = Uint8Array> implements Log {
    * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
   follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void, undefined> {
+    const follow = this.#follower(options, (pages, signal) => recordsIn(pages, this.#decode, signal));
+    return interruptible((ended) => flattened(follow(ended)));
+  }
+
+  /**
+   * Like `follow`, but yields arrays, as `readBatches` does. It never waits for an array to fill.
+   * @example for await (const batch of orders.followBatches({ from: 2, signal })) console.log(batch.length);
+   * @throws RANGE_GONE, LOG_DELETED and BEYOND_TAIL as for `follow`; BAD_OPTION, CLOSED.
+   */
+  followBatches(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>[], void, undefined> {
+    return interruptible(this.#follower(options, (pages) => batchesIn(pages, this.#decode)));
+  }
+
+  /** Checks `options`, and returns a function that follows the log until `ended`. `itemsIn` turns its pages into items. */
+  #follower<Item>(
+    options: FollowOptions,
+    itemsIn: (pages: Pages, signal: AbortSignal) => AsyncIterable<Item>,
+  ): (ended: AbortSignal) => AsyncGenerator<Item, void, undefined> {
     checkFollowOptions(options);
     const { service, follows, pages } = this.#access;
     const position = positionIn(this.name, options);
     const { signal: stop } = options;
-    const groupsUntil = (signal: AbortSignal) =>
-      recordsIn(pagesOfLog(follows, pages, position, signal), this.#decode, signal);
-    return interruptible((ended) => flattened(looping(service, [ended, stop], groupsUntil, this.#closed)));
+    const itemsUntil = (signal: AbortSignal) => itemsIn(pagesOfLog(follows, pages, position, signal), signal);
+    return (ended) => looping(service, [ended, stop], itemsUntil, this.#closed);
   }
 }
 

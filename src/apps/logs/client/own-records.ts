@@ -7,17 +7,12 @@
  */
 import { bufferView } from '../../../base/bytes.ts';
 import { copyOf, MIN_OWN_BYTES, SLAB_BYTES, sharedCopyOf } from '../../../base/unpinned.ts';
+import { BATCH_ENTRIES } from '../../../storage/log.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
 import { type Lineage, logIdAt } from '../format/epochs.ts';
 import { PAGE_BYTES } from '../format/flushed-page.ts';
 import type { LogRecord } from '../format/queries.ts';
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../format/records.ts';
-
-/**
- * A batch ends when it has this many records, or PAGE_BYTES. Each minor garbage collection has to move the objects of
- * the batch that is in use, so larger batches of small records are slower.
- */
-const BATCH_RECORDS = 512;
 
 /** Whole, consecutive records, as they are stored. `oldestMillis` is the time of the first record. */
 export interface StoredRun {
@@ -49,9 +44,10 @@ export class OwnRecords {
     return this.#run === this.#runs.length;
   }
 
+  /** A batch ends when it has BATCH_ENTRIES records, or PAGE_BYTES. */
   nextBatch(): LogRecord[] {
     const batch: LogRecord[] = [];
-    for (let batchBytes = 0; !this.isAtEnd && batch.length < BATCH_RECORDS && batchBytes < PAGE_BYTES; ) {
+    for (let batchBytes = 0; !this.isAtEnd && batch.length < BATCH_ENTRIES && batchBytes < PAGE_BYTES; ) {
       const { bytes, oldestMillis, isOwn } = this.#runs[this.#run]!;
       const start = this.#offset;
       if (start === 0) this.#millis = oldestMillis;

@@ -161,7 +161,7 @@ export class Snapshots {
   /** Copies the entries and the snapshot of `source`. Tells `onProgress` of each entry that it has read. */
   async import(
     owner: Owner,
-    source: ReadableLog,
+    source: Pick<ReadableLog, 'status' | 'read' | 'loadSnapshot'>,
     onProgress: (index: number, lastIndex: number) => void,
   ): Promise<void> {
     const { log } = owner;
