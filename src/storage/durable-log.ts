@@ -11,6 +11,7 @@
  * - tick-commit.ts batches the appends to all logs, and resolves their promises when they are durable.
  * - change-order.ts makes changes wait for room, and fails those behind a refused change.
  * - log-snapshots.ts stores the snapshot of a log in a second, hidden log.
+ * - kept-history.ts drops entries and old snapshots once no reader holds them (snapshot-holds.ts).
  * - reclaimer.ts returns the space of dropped entries to a disk that is nearly full.
  * - read-only-log.ts reads a directory while another process writes to it, through journal-view.ts.
  * - backup.ts copies a directory. journal-tools.ts inspects one, and repair.ts repairs it.
@@ -36,7 +37,7 @@ import {
 import { JournalView } from './journal-view.ts';
 import { closed } from './log.ts';
 import { describeRange, type LostOptions, readAll, type SublogEntry, wayOutOfDamage } from './log-reader.ts';
-import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
+import { asUserSees, isHidden, keepsHistory, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import type { LogSource } from './log-source.ts';
 import { Logs } from './logs.ts';
 import { ReadOnlyLog } from './read-only-log.ts';
@@ -144,7 +145,11 @@ export class DurableLog extends Sublog {
     const reclaimer = new Reclaimer(journal, commit, options.directory);
     reclaimer.dropped(); // the previous process may have ended before the space of its last drop had come back
     const logLimit = new LogCountLimit(journal.sublogs());
-    return new DurableLog({ journal, logs, commit, queue, logLimit, reclaimer });
+    const log = new DurableLog({ journal, logs, commit, queue, logLimit, reclaimer });
+    // History that was kept for readers expires only in a log that has its object.
+    for (const number of visibleLogs(hidden.filter((sublog) => keepsHistory(journal.sublog(sublog)))))
+      log.sublog(number);
+    return log;
   }
 
   /**
@@ -244,12 +249,13 @@ export class DurableLog extends Sublog {
   }
 
   async #close(): Promise<void> {
-    const { journal, logs, commit, queue } = this.#parts;
+    const { journal, logs, commit, queue, reclaimer } = this.#parts;
     this.#backups.abort();
     try {
       await new Promise<void>((resolve) =>
         queue.close(() => {
           commit.stop(closed());
+          reclaimer.endHolds(); // This only stops their timers, because no change is accepted any more.
           logs.reads.close();
           resolve(journal.close());
         }),

@@ -15,6 +15,7 @@ import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 import { codeOf } from './file-errors.ts';
 import {
   BATCH_ENTRIES,
+  beforeFirst,
   beyondTail,
   closed,
   type LogEntry,
@@ -27,6 +28,7 @@ import {
 import { type StoredSnapshot, snapshotSublog } from './log-snapshots.ts';
 import { CutWatch, type LogState } from './log-state.ts';
 import type { Logs } from './logs.ts';
+import type { PieceGroups } from './snapshot-holds.ts';
 
 /** Consecutive entries of one log. */
 export interface EntryRange {
@@ -116,11 +118,24 @@ function reportLost(range: EntryRange, { onLost }: LostOptions): void {
 }
 
 /** Yields entries in order. If `isFollowing` is set, waits at the end of the log for further entries. */
-async function* readForwards(
+function readForwards(
   logs: Logs,
   log: LogState,
   options: ReadOptions & FollowOptions,
   isFollowing: boolean,
+): Entries<Group> {
+  const progress = { position: 0 };
+  const groups = groupsForwards(logs, log, options, isFollowing, progress);
+  return logs.holds.alongEntries(log.sublog, options, groups, () => progress.position);
+}
+
+/** Sets `progress.position` to the index of the last entry that it has yielded. */
+async function* groupsForwards(
+  logs: Logs,
+  log: LogState,
+  options: ReadOptions & FollowOptions,
+  isFollowing: boolean,
+  progress: { position: number },
 ): Entries<Group> {
   if (!isFollowing) checkOpen(logs);
   const { source, reads } = logs;
@@ -145,6 +160,7 @@ async function* readForwards(
       if (isAtLost) return;
       assert(cursor.index === next, 'a read leaves no entry out');
       next = (cursor.isLost ? Math.min(cursor.lastInBatch, end) : cursor.index) + 1;
+      progress.position = next - 1;
       if (cursor.isLost) reportLost({ sublog, from: cursor.index, to: next - 1 }, options);
       else yield { index: cursor.index, bytes: cursor.keep() };
     }
@@ -182,7 +198,8 @@ async function* readBackwards(logs: Logs, log: LogState, options: ReadOptions): 
   const { sublog, firstIndex, lastIndex } = log;
   const { from: wanted = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY } = options;
   const from = Math.min(wanted, lastIndex);
-  const to = Math.max(Math.min(wanted, firstIndex), from - limit + 1);
+  if (wanted < firstIndex) throw beforeFirst(wanted, firstIndex);
+  const to = Math.max(firstIndex, from - limit + 1);
   if (from < to) return;
   const cuts = new CutWatch(log);
   let next = from;
@@ -231,24 +248,30 @@ async function* inBatches(groups: Entries<Group>): Entries<LogEntry[]> {
 }
 
 /** Yields the pieces of a snapshot, which are entries of a hidden log. */
-async function* readPieces(logs: Logs, log: LogState, stored: StoredSnapshot, options: LostOptions): Entries<Buffer> {
+async function* readPieces(logs: Logs, log: LogState, stored: StoredSnapshot, options: LostOptions): PieceGroups {
   const { sublog } = log;
   const { firstPiece, lastPiece } = stored;
   if (lastPiece < firstPiece) return;
   let next = firstPiece;
+  function* piecesOf(cursor: BatchCursor): Group<Buffer> {
+    while (cursor.next()) {
+      if (cursor.index < next) continue;
+      assert(cursor.index === next, 'the read of a snapshot leaves no piece out');
+      next = (cursor.isLost ? cursor.lastInBatch : cursor.index) + 1;
+      if (cursor.isLost) reportLost({ sublog, inSnapshot: true, from: cursor.index, to: next - 1 }, options);
+      else yield cursor.keep();
+    }
+  }
   try {
     for await (const chunk of logs.reads.chunksOf(snapshotSublog(sublog), firstPiece, lastPiece))
-      for (const cursor = new BatchCursor(chunk); cursor.next(); ) {
-        if (cursor.index < next) continue;
-        assert(cursor.index === next, 'the read of a snapshot leaves no piece out');
-        next = (cursor.isLost ? cursor.lastInBatch : cursor.index) + 1;
-        if (cursor.isLost) reportLost({ sublog, inSnapshot: true, from: cursor.index, to: next - 1 }, options);
-        else yield cursor.keep();
-      }
+      yield piecesOf(new BatchCursor(chunk));
   } catch (error) {
     const cause = explained(logs, error);
-    if (!isScriptoriumError(cause) || cause.code === 'ENTRIES_LOST') throw cause;
-    const why = log.hidden.snapshot?.firstPiece === firstPiece ? cause.message : 'a newer snapshot has replaced it';
+    if (!isScriptoriumError(cause)) throw cause;
+    const why =
+      log.hidden.snapshot?.firstPiece === firstPiece
+        ? cause.message
+        : 'a newer snapshot has replaced it; load the snapshot again';
     throw new ScriptoriumError(cause.code, `the snapshot of log ${sublog} cannot be read: ${why}`, { cause });
   }
 }
@@ -320,26 +343,33 @@ export class LogReader implements ReadableLog {
     return this.#log.value?.length ? Buffer.from(this.#log.value) : null;
   }
 
-  /** The newest complete snapshot, or null. */
+  /** The newest complete snapshot, or null. The log holds it from the first step of an iteration over its pieces. */
   get snapshot(): LogSnapshot | null {
+    return this.#snapshot(false);
+  }
+
+  #snapshot(holdsNow: boolean): LogSnapshot | null {
     const log = this.#log;
     const stored = log.hidden.snapshot;
     if (stored === null) return null;
+    const index = log.firstIndex - 1;
+    const holding = this.#logs.holds.forSnapshot(log.sublog, stored.firstPiece, index, () => log.tellOfHold, holdsNow);
     const read = (options: LostOptions = {}): Entries<Buffer> => {
       checkLostOptions(options);
-      return readPieces(this.#logs, log, stored, options);
+      return flattened(holding(readPieces(this.#logs, log, stored, options)));
     };
-    return { index: log.firstIndex - 1, byteLength: stored.bytes, read, [Symbol.asyncIterator]: () => read() };
+    return { index, byteLength: stored.bytes, read, [Symbol.asyncIterator]: () => read() };
   }
 
   /**
-   * Resolves with `snapshot`. Unlike that property, this method also exists on a replicated log.
+   * Resolves with `snapshot`. Unlike that property, this method holds the snapshot at once, and also exists on a
+   * replicated log.
    * @example const coveredIndex = (await log.loadSnapshot())?.index ?? 0;
    * @throws CLOSED.
    */
   async loadSnapshot(): Promise<LogSnapshot | null> {
     checkOpen(this.#logs);
-    return this.snapshot;
+    return this.#snapshot(true);
   }
 
   /**

@@ -9,6 +9,9 @@
  * at which the valid snapshot ends, so writing the value switches to a new snapshot atomically. Any entries after that
  * index belong to an unfinished snapshot. That value also holds the fence of log N, because the value of log N itself
  * belongs to the user.
+ *
+ * Normally the snapshot's pieces begin where the hidden log begins, and its entries end where log N begins. While older
+ * pieces or entries are kept for readers (kept-history.ts), the value states both places.
  */
 import { ScriptoriumError } from '../base/errors.ts';
 import { integer } from '../base/options.ts';
@@ -23,9 +26,10 @@ const PART_BYTES = 256 * 1024;
 /**
  * The size of a hidden log's value in each version. Version 1 is: u8 version, u64 index of the last piece in the hidden
  * log, u64 bytes of all pieces. Version 2 goes on with: u8 whether there is a snapshot, u64 fence. A log that was never
- * acquired gets version 1, which release 0.3.0 can read.
+ * acquired gets version 1, which release 0.3.0 can read. Version 3 goes on with: u64 index of the first piece, u64 index
+ * of the last entry that the snapshot covers. It is written only while history is kept.
  */
-const VALUE_BYTES: Readonly<Record<number, number>> = { 1: 17, 2: 26 };
+const VALUE_BYTES: Readonly<Record<number, number>> = { 1: 17, 2: 26, 3: 42 };
 
 export const LOG_NUMBER = integer(0, FIRST_HIDDEN_SUBLOG - 1);
 export const snapshotSublog = (sublog: number): number => FIRST_HIDDEN_SUBLOG + sublog;
@@ -57,20 +61,32 @@ export interface HiddenState {
   readonly snapshot: StoredSnapshot | null;
   /** 0 if the log was never acquired. */
   readonly fence: number;
+  /** The last entry that the snapshot covers, if the journal still has older entries or pieces. Otherwise null. */
+  readonly coveredIndex: number | null;
 }
 
+/** Whether `hiddenStateOf` would find a `coveredIndex`. Unlike that function, this one accepts any value. */
+export const keepsHistory = ({ value }: Pick<SublogState, 'value'>): boolean =>
+  value?.[0] === 3 && value.length === VALUE_BYTES[3];
+
 export function hiddenStateOf({ logStart, value }: Pick<SublogState, 'logStart' | 'value'>): HiddenState {
-  if (value === undefined) return { snapshot: null, fence: 0 };
+  if (value === undefined) return { snapshot: null, fence: 0, coveredIndex: null };
   if (value.length !== VALUE_BYTES[value[0] ?? 0])
     throw new ScriptoriumError('UNSUPPORTED_FORMAT', 'a snapshot has a format that this version cannot read');
   const field = (offset: number): number => Number(Buffer.from(value).readBigUInt64LE(offset));
-  const snapshot = { firstPiece: logStart.index + 1, lastPiece: field(1), bytes: field(9) };
-  return value[0] === 1 ? { snapshot, fence: 0 } : { snapshot: value[17] === 1 ? snapshot : null, fence: field(18) };
+  const version = value[0]!;
+  const snapshot = { firstPiece: version < 3 ? logStart.index + 1 : field(26), lastPiece: field(1), bytes: field(9) };
+  if (version === 1) return { snapshot, fence: 0, coveredIndex: null };
+  return {
+    snapshot: value[17] === 1 ? snapshot : null,
+    fence: field(18),
+    coveredIndex: version < 3 ? null : field(34),
+  };
 }
 
 /** Encodes the value of a hidden log. */
-export function hiddenValueOf({ snapshot, fence }: HiddenState): Buffer {
-  const version = fence === 0 ? 1 : 2;
+export function hiddenValueOf({ snapshot, fence, coveredIndex }: HiddenState): Buffer {
+  const version = coveredIndex !== null ? 3 : fence === 0 ? 1 : 2;
   const value = Buffer.alloc(VALUE_BYTES[version]!);
   value[0] = version;
   value.writeBigUInt64LE(BigInt(snapshot?.lastPiece ?? 0), 1);
@@ -78,18 +94,15 @@ export function hiddenValueOf({ snapshot, fence }: HiddenState): Buffer {
   if (version === 1) return value;
   value[17] = Number(snapshot !== null);
   value.writeBigUInt64LE(BigInt(fence), 18);
+  if (coveredIndex === null) return value;
+  value.writeBigUInt64LE(BigInt(snapshot!.firstPiece), 26);
+  value.writeBigUInt64LE(BigInt(coveredIndex), 34);
   return value;
 }
 
 export const dropThrough = (sublog: number, index: number): Change => ({
   sublog,
   truncateThrough: { index, term: index === 0 ? 0 : TERM },
-});
-
-/** Returns the change to a hidden log that makes `snapshot` the valid snapshot, and drops all earlier pieces. */
-export const switchTo = (hidden: number, snapshot: StoredSnapshot, fence: number): Change => ({
-  ...dropThrough(hidden, snapshot.firstPiece - 1),
-  value: hiddenValueOf({ snapshot, fence }),
 });
 
 /** Returns the change to a hidden log that drops the pieces of an unfinished snapshot, or null if there are none. */

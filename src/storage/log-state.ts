@@ -4,7 +4,8 @@
  */
 import { ScriptoriumError } from '../base/errors.ts';
 import type { SublogState } from './journal-types.ts';
-import { type HiddenState, hiddenStateOf, snapshotSublog } from './log-snapshots.ts';
+import { type HiddenState, hiddenStateOf, keepsHistory, snapshotSublog } from './log-snapshots.ts';
+import type { TellLog } from './snapshot-holds.ts';
 
 /** Returns what a journal knows about one of its logs. */
 export type StateOf = (sublog: number) => Pick<SublogState, 'logStart' | 'tail' | 'value'>;
@@ -46,6 +47,10 @@ export class LogState {
   readonly sublog: number;
   readonly readers = new WaitingReaders();
   firstIndex = 1;
+  /** True if the journal still has entries before `firstIndex`, or a replaced snapshot (kept-history.ts). */
+  keepsHistory = false;
+  /** Passes a reader's hold to the writer. The writer does not hear of the readers of a read-only log. */
+  tellOfHold: TellLog = () => {};
   /** Index of the last durable entry. */
   lastIndex = 0;
   value: Uint8Array | null = null;
@@ -63,10 +68,11 @@ export class LogState {
   /** Takes over what the journal knows about the log. */
   load(): void {
     const { logStart, tail, value = null } = this.#storedStateOf(this.sublog);
-    this.firstIndex = logStart.index + 1;
     this.lastIndex = tail.index;
     this.value = value;
     this.#hidden = undefined;
+    this.keepsHistory = keepsHistory(this.#storedStateOf(snapshotSublog(this.sublog)));
+    this.firstIndex = Math.max(logStart.index, this.keepsHistory ? this.hidden.coveredIndex! : 0) + 1;
   }
 
   /** The log's snapshot and fence. */

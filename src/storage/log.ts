@@ -100,13 +100,16 @@ export interface CapturedState {
 }
 
 /**
- * A snapshot that `saveSnapshot` has stored. Iterate over it to get its pieces, of which those above 1 MiB are split. The
- * iteration throws RANGE_GONE if a newer snapshot has replaced this one, and can throw any error of `read`.
+ * A snapshot that `saveSnapshot` has stored. Iterate over it to get its pieces, of which those above 1 MiB are split.
+ *
+ * The log holds this snapshot and the entries after it for you, even if newer snapshots are saved meanwhile. That hold
+ * passes to your next `read` or `follow` from `index + 1`, and ends with that iteration. It also ends if you stall, or
+ * fall very far behind. The iteration then throws RANGE_GONE. It can also throw any other error of `read`.
  */
 export interface SavedSnapshot extends AsyncIterable<Buffer> {
   /**
-   * Index of the last entry that the snapshot covers. Continue with `read({ from: index + 1 })`. That call throws
-   * RANGE_GONE if a newer snapshot has since replaced the entry at `index + 1`.
+   * Index of the last entry that the snapshot covers. Continue with `read({ from: index + 1 })`. Without `from`, a read
+   * begins behind the newest snapshot, which may be a later one.
    */
   readonly index: number;
   /** Total size of all pieces in bytes. */
@@ -225,7 +228,8 @@ export interface Log extends ReadableLog {
 
   /**
    * Saves a snapshot of your state, and resolves when it is durable. One atomic step then replaces the previous snapshot
-   * and drops the entries that the new one covers. Appends go on meanwhile.
+   * and drops the entries that the new one covers. Appends go on meanwhile. Readers that are under way are
+   * not overtaken: see {@link SavedSnapshot}.
    *
    * The log calls `capture` once the earlier changes have settled and the code that awaited them has run. Calls may
    * overlap. A call saves nothing if the log has a newer snapshot by then.
@@ -343,6 +347,9 @@ export const abortedAppend = ({ reason }: AbortSignal): ScriptoriumError =>
 
 export const beyondTail = (index: number, lastIndex: number): ScriptoriumError =>
   new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last entry, ${lastIndex}`);
+
+export const beforeFirst = (index: number, firstIndex: number): ScriptoriumError =>
+  new ScriptoriumError('RANGE_GONE', `entry ${index} was dropped; the log begins with ${firstIndex}`);
 
 export const neededBySnapshot = (firstIndex: number): ScriptoriumError =>
   new ScriptoriumError(

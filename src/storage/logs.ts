@@ -2,10 +2,12 @@
 import { BatchReads } from './batch-reads.ts';
 import type { LogSource } from './log-source.ts';
 import { LogState } from './log-state.ts';
+import { SnapshotHolds } from './snapshot-holds.ts';
 
 export class Logs {
   readonly source: LogSource;
   readonly reads: BatchReads;
+  readonly holds = new SnapshotHolds<number>();
   /** The logs that have been used. Each has one state, so that all its readers learn of a change. */
   readonly states = new Map<number, LogState>();
 

@@ -12,6 +12,8 @@ import type { TickCommit } from './tick-commit.ts';
 const MIN_FREE_SEGMENTS = 2;
 
 export class Reclaimer {
+  /** For each log that keeps dropped entries for its readers (kept-history.ts), the function that gives them up. */
+  readonly keepers = new Set<() => void>();
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #directory: string;
@@ -30,13 +32,20 @@ export class Reclaimer {
     if (!this.#isMeasuring) void this.#measure();
   }
 
+  /** Drops all that is kept only for readers. Call this when the disk has no room. */
+  endHolds(): void {
+    for (const giveUp of this.keepers) giveUp();
+  }
+
   async #measure(): Promise<void> {
     this.#isMeasuring = true;
     while (this.#isDue) {
       this.#isDue = false;
       const free = await freeBytes(this.#directory);
       if (free === null || this.#commit.refusal !== null) break;
-      if (free < MIN_FREE_SEGMENTS * this.#journal.stats().segmentBytes) this.#journal.reclaim();
+      if (free >= MIN_FREE_SEGMENTS * this.#journal.stats().segmentBytes) continue;
+      this.endHolds();
+      this.#journal.reclaim();
     }
     this.#isMeasuring = false;
   }

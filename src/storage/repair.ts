@@ -96,13 +96,17 @@ async function startOfAppend(view: JournalView, sublog: number, index: number): 
   return index;
 }
 
-/** Returns the entries that `truncate` removes. Half of an atomic append must not remain, or a reader would apply it. */
-async function tailsFrom(directory: string, damaged: readonly EntryRange[]): Promise<EntryRange[]> {
+/**
+ * Returns the entries that `truncate` removes. Half of an atomic append must not remain, or a reader would apply it.
+ * Returns null if the damage is in entries that a snapshot covers, because a log must not end before its snapshot.
+ */
+async function tailsFrom(directory: string, damaged: readonly EntryRange[]): Promise<EntryRange[] | null> {
   const view = await JournalView.open(directory);
   try {
     const tails: EntryRange[] = [];
     for (const { sublog, from } of damaged) {
       if (tails.at(-1)?.sublog === sublog) continue;
+      if (from < view.logs.stateOf(sublog).firstIndex) return null;
       tails.push({ sublog, from: await startOfAppend(view, sublog, from), to: view.logs.stateOf(sublog).lastIndex });
     }
     return tails;
@@ -122,11 +126,11 @@ export async function planRepair(directory: string): Promise<RepairPlan> {
   if (found.identity?.scribeId !== DURABLE_LOG_OWNER || found.damage.length === 0)
     return { ...found, markLost: null, truncate: null };
   const damaged = damagedEntries(found);
-  const isInSnapshot = damaged.some(({ inSnapshot }) => inSnapshot);
+  const tails = damaged.some(({ inSnapshot }) => inSnapshot) ? null : await tailsFrom(directory, damaged);
   return {
     ...found,
     markLost: { kind: 'markLost', loses: damaged },
-    truncate: isInSnapshot ? null : { kind: 'truncate', loses: await tailsFrom(directory, damaged) },
+    truncate: tails && { kind: 'truncate', loses: tails },
   };
 }
 

@@ -15,9 +15,12 @@ import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/envelope.ts';
 import { type Chain, ChangeOrder, type ChangeQueue } from './change-order.ts';
+import { codeOf } from './file-errors.ts';
 import type { Journal } from './journal.ts';
+import { KeptHistory } from './kept-history.ts';
 import {
   abortedAppend,
+  beforeFirst,
   beyondTail,
   CAPTURE,
   type CapturedState,
@@ -36,15 +39,7 @@ import {
   withCapturedState,
 } from './log.ts';
 import { LogReader } from './log-reader.ts';
-import {
-  dropThrough,
-  dropUnfinished,
-  hiddenValueOf,
-  type StoredSnapshot,
-  snapshotSublog,
-  switchTo,
-  writePieces,
-} from './log-snapshots.ts';
+import { dropUnfinished, hiddenValueOf, snapshotSublog, writePieces } from './log-snapshots.ts';
 import { CutWatch, type LogState } from './log-state.ts';
 import type { Logs } from './logs.ts';
 import type { Reclaimer } from './reclaimer.ts';
@@ -192,8 +187,7 @@ export class Sublog extends LogReader implements Log {
    * and all later ones. For example, `truncateSuffix(10)` gives [9]. A following `truncateSuffix(5)` makes that [4, 4].
    */
   readonly #keptByCuts: number[] = [];
-  /** The `firstIndex` that the log would have after a crash. It advances only when a drop of entries is durable. */
-  #durableFirstIndex: number;
+  readonly #history: KeptHistory;
   /** True once this log counts towards the directory's limit on the number of logs. */
   #isCounted = false;
   /** Resolves when the newest call of `saveSnapshot` has ended, with or without an error. */
@@ -212,7 +206,8 @@ export class Sublog extends LogReader implements Log {
     this.#order = new ChangeOrder(queue, commit);
     this.#logLimit = logLimit;
     this.#reclaimer = reclaimer;
-    this.#durableFirstIndex = log.firstIndex;
+    this.#history = new KeptHistory(log, { journal, commit, reclaimer });
+    log.tellOfHold = (hold) => this.#history.tell(hold);
     this.#appender = {
       sublog,
       nextIndex: log.lastIndex + 1,
@@ -223,7 +218,10 @@ export class Sublog extends LogReader implements Log {
         if (kept > log.lastIndex) log.lastIndex = kept;
         log.readers.wake();
       },
-      refused: (resolve, error) => this.#order.refuse(resolve, error),
+      refused: (resolve, error) => {
+        this.#order.refuse(resolve, error);
+        this.#noteRefusal(error);
+      },
     };
   }
 
@@ -336,7 +334,7 @@ export class Sublog extends LogReader implements Log {
   acquire(): Promise<number> {
     return this.#order.changeWriter(() => {
       const log = this.#log;
-      const hidden = { snapshot: log.hidden.snapshot, fence: log.hidden.fence + 1 };
+      const hidden = { ...log.hidden, fence: log.hidden.fence + 1 };
       const sublog = snapshotSublog(log.sublog);
       this.#countTowardsLimit();
       this.#logLimit.take(sublog);
@@ -344,6 +342,12 @@ export class Sublog extends LogReader implements Log {
       log.hidden = hidden;
       return durable.then(() => hidden.fence);
     });
+  }
+
+  /** Makes room if the disk is full. That waits until the group commit, which may be the caller, has returned. */
+  #noteRefusal(error: unknown): void {
+    if (this.#reclaimer.keepers.size > 0 && codeOf(error) === 'NO_SPACE')
+      systemClock.afterThis(() => this.#reclaimer.endHolds());
   }
 
   #checkFence(fence: number): void {
@@ -375,7 +379,7 @@ export class Sublog extends LogReader implements Log {
   /**
    * Drops the entries up to and including `index`, and resolves with 0 when that is durable. This works on a full disk
    * too. The disk space comes back in the background, in whole segment files. The appends of the entries need not have
-   * resolved yet.
+   * resolved yet. The call also drops entries that a snapshot has left to readers.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
    * @throws BEYOND_TAIL if no earlier append has reached `index`, unless `skipAhead` is set; BAD_OPTION if it would
    * leave a gap after a snapshot that is not empty; FENCED, EARLIER_FAILED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED,
@@ -398,11 +402,13 @@ export class Sublog extends LogReader implements Log {
     // The last entries may not be durable yet. The journal keeps the order, so no crash keeps this change without them.
     const lastIndex = this.#appender.nextIndex - 1;
     if (index > lastIndex && !skipAhead) throw beyondTail(index, lastIndex);
-    if (index < this.#durableFirstIndex) return undefined;
+    if (index <= this.#history.durablyDropped) return undefined;
     // An empty snapshot holds no state that the dropped entries could be missing from.
     if (index >= log.firstIndex && (log.hidden.snapshot?.bytes ?? 0) > 0) throw neededBySnapshot(log.firstIndex);
     this.#countTowardsLimit();
-    return this.#dropThrough(Math.max(index, log.firstIndex - 1));
+    const durable = this.#history.trim(index);
+    this.#beginBehind(Math.max(index, log.firstIndex - 1));
+    return durable;
   }
 
   /**
@@ -429,6 +435,7 @@ export class Sublog extends LogReader implements Log {
   #truncateSuffix(index: number, attached: AttachedValue | undefined): Promise<void> {
     const { sublog, nextIndex } = this.#appender;
     if (index > nextIndex) throw beyondTail(index, nextIndex - 1);
+    if (index < this.firstIndex) throw beforeFirst(index, this.firstIndex);
     this.#countTowardsLimit();
     const kept = this.#keptByCuts;
     const durable = this.#commit.apply([{ sublog, truncateFrom: index, value: attached?.value }], () => {
@@ -510,11 +517,14 @@ export class Sublog extends LogReader implements Log {
         return this.#commit.apply([{ sublog: hidden, batch }]);
       });
       check();
-      await this.#dropThrough(index, stored);
+      const durable = this.#history.switchTo(stored, index);
+      this.#beginBehind(index);
+      await durable;
       this.#snapshotsSaved += 1;
     } catch (error) {
       void discardUnfinished(this.#journal, this.#commit, hidden);
       this.#reclaimer.dropped();
+      this.#noteRefusal(error);
       throw error;
     }
   }
@@ -536,18 +546,10 @@ export class Sublog extends LogReader implements Log {
     };
   }
 
-  /** Drops the entries through `index`. The same atomic step makes `snapshot`, if given, the log's snapshot. */
-  #dropThrough(index: number, snapshot?: StoredSnapshot): Promise<void> {
+  /** Shows readers that the entries through `index` were dropped. */
+  #beginBehind(index: number): void {
     const log = this.#log;
     assert(index >= log.firstIndex - 1, 'the start of a log never moves backwards');
-    const changes = [dropThrough(log.sublog, index)];
-    const { fence } = log.hidden;
-    if (snapshot !== undefined) changes.push(switchTo(snapshotSublog(log.sublog), snapshot, fence));
-    const durable = this.#commit.apply(changes, () => {
-      this.#durableFirstIndex = index + 1;
-      this.#reclaimer.dropped();
-    });
-    if (snapshot !== undefined) log.hidden = { snapshot, fence };
     log.firstIndex = index + 1;
     if (index > log.lastIndex) {
       log.lastIndex = index;
@@ -555,7 +557,6 @@ export class Sublog extends LogReader implements Log {
       this.#log.readers.wake();
     }
     assert(log.lastIndex < this.#appender.nextIndex, 'the next append follows the last visible entry');
-    return durable;
   }
 
   /**

@@ -130,12 +130,93 @@ for (const [kind, prepare] of Object.entries(KINDS))
       assert.equal((await log.loadSnapshot())?.byteLength, 5);
     });
 
-    test('tells the reader of a snapshot that a newer one has replaced it', async (context) => {
+    /** Appends more than a snapshot keeps by itself, and saves a snapshot that covers all entries. */
+    async function overtake(log: Log, mebibytes = 8): Promise<number> {
+      const entry = Buffer.alloc(2 ** 20);
+      let index = 0;
+      for (let left = mebibytes; left > 0; left -= 2) index = (await log.appendBatch([entry, entry])) + 1;
+      await log.saveSnapshot(() => ({ index, pieces: [entry, entry, Buffer.from(`state ${index}`)] }));
+      return index;
+    }
+
+    const assertGone = (log: Log, from: number): Promise<void> =>
+      assert.rejects(log.read({ from }).next(), { code: 'RANGE_GONE' });
+
+    test('keeps a snapshot that is being read, and the entries after it, until their reader is done', async (context) => {
       const log = await open(context);
-      await log.saveSnapshot(() => state(0));
-      const old = await log.loadSnapshot();
-      await log.saveSnapshot(() => state(0, 'newer'));
-      await assert.rejects(old![Symbol.asyncIterator]().next(), { code: 'RANGE_GONE' });
+      await overtake(log);
+      const snapshot = (await log.loadSnapshot())!;
+      await overtake(log);
+      const pieces: Buffer[] = [];
+      for await (const piece of snapshot) if (pieces.push(piece) === 1) await overtake(log);
+      assert.equal(`${pieces[2]}`, 'state 8');
+      await overtake(log);
+      assert.deepEqual([(await log.status()).firstIndex, (await log.loadSnapshot())?.index], [33, 32]);
+      const indexes: number[] = [];
+      for await (const { index } of log.follow({ from: 9 })) {
+        if (indexes.push(index) === 1) await overtake(log);
+        if (index === 40) break;
+      }
+      assert.deepEqual(
+        indexes,
+        Array.from({ length: 32 }, (_, position) => 9 + position),
+      );
+      await log.truncatePrefix(0); // The end of a hold is not awaited, and goes before this change.
+      await assertGone(log, 9);
+      await assert.rejects(snapshot[Symbol.asyncIterator]().next(), { code: 'RANGE_GONE' });
+    });
+
+    test('ends the hold of a reader who leaves the pieces early, and keeps that of another', async (context) => {
+      const log = await open(context);
+      await overtake(log);
+      for (const snapshot of [
+        await log.loadSnapshot(),
+        await log.loadSnapshot(),
+        await overtake(log).then(() => null),
+      ]) {
+        if (snapshot === null) await assertGone(log, 9);
+        else for await (const piece of snapshot) if (piece.length === 2 ** 20) break;
+        await log.truncatePrefix(0);
+      }
+    });
+
+    test('keeps the hold of a reader who takes the entries in parts', async (context) => {
+      const log = await open(context);
+      await overtake(log);
+      for await (const piece of (await log.loadSnapshot())!) assert.ok(piece.length > 0);
+      for (const from of [9, 11, 13]) {
+        await overtake(log);
+        const indexes: number[] = [];
+        for await (const { index } of log.read({ from, limit: 2 })) indexes.push(index);
+        assert.deepEqual(indexes, [from, from + 1]);
+      }
+    });
+
+    test('ends the hold of a reader who is very far behind', async (context) => {
+      const log = await open(context);
+      await overtake(log);
+      const snapshot = (await log.loadSnapshot())!;
+      await overtake(log, 280);
+      await assertGone(log, 9);
+      await assert.rejects(snapshot[Symbol.asyncIterator]().next(), { code: 'RANGE_GONE', outcome: 'not-executed' });
+    });
+
+    test('keeps the last entries that a snapshot covers for a follower, also across a restart, until a trim', async (context) => {
+      const reopen = prepare(context);
+      let log = await reopen();
+      await log.append(Buffer.from('one'));
+      const follower = log.follow();
+      await follower.next();
+      await log.append(Buffer.from('two'));
+      await log.saveSnapshot(() => state(2));
+      assert.equal(`${(await follower.next()).value?.bytes}`, 'two');
+      await follower.return();
+      log = await reopen();
+      assert.deepEqual([(await log.status()).firstIndex, (await log.read().next()).done], [3, true]);
+      assert.equal(`${(await log.read({ from: 2 }).next()).value?.bytes}`, 'two');
+      await log.truncatePrefix(2);
+      await assertGone(log, 2);
+      assert.equal((await (await reopen()).loadSnapshot())?.index, 2);
     });
 
     test('keeps the old snapshot and its entries if the writer is replaced while it saves a new one', async (context) => {

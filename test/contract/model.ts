@@ -44,6 +44,8 @@ export class Model {
   /** The text of every entry that was ever appended, at its index minus 1. */
   readonly #entries: string[] = [];
   #firstIndex = 1;
+  /** The entries from this index on may still be stored for readers, even if a snapshot covers them. */
+  #keptIndex = 1;
   #fence = 0;
   /** A fence that the log had before, or a wrong one. */
   #staleFence = 2 ** 53 - 1;
@@ -201,6 +203,8 @@ export class Model {
   async #get(log: Log): Promise<void> {
     const index = this.#index() - this.#random.integer(0, 2);
     const bytes = await log.get(index);
+    if (bytes !== null && this.#mayBeKept(index))
+      return expect(`get(${index})`, textOf(bytes), this.#entries[index - 1]);
     expect(`get(${index})`, bytes && textOf(bytes), (index >= this.#firstIndex && this.#entries[index - 1]) || null);
   }
 
@@ -216,12 +220,17 @@ export class Model {
     const found = reverse
       ? this.#range(this.#firstIndex, Math.min(from, this.#lastIndex)).reverse()
       : this.#range(from, this.#lastIndex);
-    const refusal = reverse && from > this.#lastIndex ? null : this.#refusalOfRead(from);
+    const outcome = await outcomeOf(firstOf(random.chance(0.5) ? log.read(options) : eachIn(log.readBatches(options))));
+    const isServed = reverse ? from > this.#lastIndex : this.#mayBeKept(from) && outcome !== 'RANGE_GONE';
     expect(
       `read(${JSON.stringify(options)})`,
-      await outcomeOf(firstOf(random.chance(0.5) ? log.read(options) : eachIn(log.readBatches(options)))),
-      refusal ?? found.slice(0, limit),
+      outcome,
+      (isServed ? null : this.#refusalOfRead(from)) ?? found.slice(0, limit),
     );
+  }
+
+  #mayBeKept(index: number): boolean {
+    return index >= this.#keptIndex && index < this.#firstIndex;
   }
 
   #refusalOfRead(from: number): string | null {
@@ -230,7 +239,8 @@ export class Model {
   }
 
   async #follow(log: Log): Promise<void> {
-    const from = this.#index();
+    const wanted = this.#index();
+    const from = this.#mayBeKept(wanted) ? this.#firstIndex : wanted;
     const refusal = this.#refusalOfRead(from);
     const entries = this.#random.chance(0.5) ? log.follow({ from }) : eachIn(log.followBatches({ from }));
     const followed = outcomeOf(firstOf(entries, this.#lastIndex + 2 - from));
@@ -261,6 +271,7 @@ export class Model {
     else if (index > this.#lastIndex) expected = 'BEYOND_TAIL';
     else if (index >= this.#firstIndex && (this.#snapshot?.byteLength ?? 0) > 0) expected = 'BAD_OPTION';
     else this.#firstIndex = Math.max(this.#firstIndex, index + 1);
+    if (expected === 0) this.#keptIndex = Math.max(this.#keptIndex, index + 1);
     expect(`truncatePrefix(${index})`, await outcomeOf(log.truncatePrefix(index, { fence })), expected);
   }
 

@@ -10,8 +10,10 @@ import { encodeOperation, OPERATION, STATUS } from '../../../src/apps/logs/forma
 import { SIZES, SIZES_QUERY } from '../../../src/apps/logs/format/queries.ts';
 import { factoryOfVersion } from '../../../src/apps/logs/state/machine.ts';
 import { DurableLog, type ReadableLog } from '../../../src/journal.ts';
+import { HOLD_MILLIS } from '../../../src/storage/snapshot-holds.ts';
 import { Random } from '../../../src/tools/stress/random.ts';
 import { Model } from '../../contract/model.ts';
+import { idleTime } from '../../harness/idle-time.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../../storage/temporary.ts';
@@ -72,6 +74,69 @@ test('a snapshot leaves its records to a reader, and they go when the reader has
   await log.setCursor('mailer', 4);
   await world.pass(5000);
   assert.deepEqual([(await log.loadSnapshot())?.index, (await log.status()).firstIndex], [3, 4]);
+});
+
+test('the holds of a client that has died survive a restart, and expire', async () => {
+  const { local, log, rival } = await withRecords(5);
+  await log.saveSnapshot(state(1));
+  await rival.loadSnapshot();
+  await log.saveSnapshot(state(4));
+  local.restart();
+  local.now += HOLD_MILLIS - 1;
+  await local.server.wake();
+  assert.deepEqual([countOfLogs(local), (await log.read({ from: 2 }).next()).value?.index], [3, 2]);
+  local.now += 1;
+  await local.server.wake();
+  assert.equal(countOfLogs(local), 2);
+  await assert.rejects(log.read({ from: 4 }).next(), { code: 'RANGE_GONE' });
+});
+
+test('a reader renews its hold while its iteration moves, and not for ever', async (context) => {
+  const { local, log, rival } = await withRecords(5);
+  await log.saveSnapshot(state(1));
+  const pass = idleTime(context);
+  const pieces = (await rival.loadSnapshot())![Symbol.asyncIterator]();
+  await pieces.next();
+  await log.saveSnapshot(state(4));
+  const countAfter = async (seconds: number): Promise<number> => {
+    for (let left = seconds; left > 0; left -= 5) {
+      local.now += 5000;
+      pass(5000);
+      await log.truncatePrefix(0); // A renewal is not awaited, and goes before this change.
+      await local.server.wake();
+    }
+    return countOfLogs(local);
+  };
+  assert.deepEqual([await countAfter(300), await countAfter(400)], [3, 2]);
+});
+
+test('the flusher leaves held records alone, and neither a new group nor a plain read sees them', async (context) => {
+  const world = new FlushedLogs(context, 1024);
+  const log = world.logs.log('orders');
+  await log.appendBatch([1, 2, 3, 4].map(() => Buffer.alloc(1000)));
+  await log.saveSnapshot(state(3));
+  await world.pass(5000);
+  assert.deepEqual([(await log.read({ from: 1 }).next()).value?.index, (await log.read().next()).value?.index], [1, 4]);
+  await log.group('mail').create();
+  assert.deepEqual(
+    (await log.readers()).map(({ position }) => position),
+    [3],
+  );
+});
+
+test('in version 7 a snapshot keeps nothing, and a hold is no operation', async () => {
+  const local = new LocalLogs(factoryOfVersion(7));
+  const log = local.logs.log('orders');
+  await log.appendBatch([Buffer.of(1), Buffer.of(2)]);
+  await log.saveSnapshot(state(1));
+  const { index } = local;
+  const snapshot = (await log.loadSnapshot())!;
+  assert.equal(local.index, index, 'the client sends no hold');
+  await log.saveSnapshot(state(2));
+  await assert.rejects(snapshot[Symbol.asyncIterator]().next(), { code: 'RANGE_GONE' });
+  await assert.rejects(log.read({ from: 2 }).next(), { code: 'RANGE_GONE' });
+  const hold = { kind: HIDDEN_OPERATION.holdSnapshot, log: 'orders', id: 1, snapshot: 0, position: 2 };
+  assert.throws(() => local.apply(encodeOperation(hold)), /no operation 13/);
 });
 
 test('nothing may drop the records behind a snapshot: no retention, and no trim that waits for a reader', async () => {

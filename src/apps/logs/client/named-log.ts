@@ -403,7 +403,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
   }
 
   /**
-   * Resolves with the newest complete snapshot, or with null. Its pieces are fetched while you iterate over it.
+   * Resolves with the newest complete snapshot, or with null. Its pieces are fetched while you iterate over it. The log
+   * holds it and the records after it for you, as {@link SavedSnapshot} describes.
    * @example const coveredIndex = (await orders.loadSnapshot())?.index ?? 0;
    * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
@@ -536,7 +537,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
     checkArgument('index', index, POSITION);
     if (index === 0) return null;
     try {
-      for await (const [record] of this.#pages({ from: index, limit: 1 }))
+      const fetchPage = this.#access.pages.forReader((query) => this.#open.read(query));
+      for await (const [record] of pagesUpToEnd(fetchPage, new Position(this.name, index, 0), 1))
         if (record !== undefined) return record.bytes.length < MIN_OWN_BYTES ? copyOf(record.bytes) : record.bytes;
     } catch (error) {
       if (!['RANGE_GONE', 'BEYOND_TAIL'].includes(codeOf(error))) throw error;
@@ -578,12 +580,25 @@ export class NamedLog<Value = Uint8Array> implements Log {
     return untilAborted([ended], () => pages);
   }
 
-  #pages(options: ReadOptions, signal?: AbortSignal): AsyncGenerator<readonly LogRecord[], void> {
+  /** Lets the reader of `pages` take over the hold of a snapshot that ends in front of `position`. */
+  #holding(
+    pages: AsyncGenerator<readonly LogRecord[], void>,
+    position: Position,
+    limit?: number,
+  ): AsyncGenerator<readonly LogRecord[], void> {
+    const range = { from: position.from || undefined, limit };
+    return this.#access.snapshots.holds.alongEntries(this.name, range, pages, () => position.from - 1);
+  }
+
+  #pages(options: ReadOptions, signal: AbortSignal): AsyncGenerator<readonly LogRecord[], void> {
     checkReadOptions(options);
     const { from = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY } = options;
-    const ask = (query: Uint8Array): Promise<Uint8Array> => this.#open.read(query, signal && { signal });
+    const ask = (query: Uint8Array): Promise<Uint8Array> => this.#open.read(query, { signal });
     const fetchPage = this.#access.pages.forReader(ask, signal);
-    if (options.reverse !== true) return pagesUpToEnd(fetchPage, positionIn(this.name, options), limit);
+    if (options.reverse !== true) {
+      const position = positionIn(this.name, options);
+      return this.#holding(pagesUpToEnd(fetchPage, position, limit), position, options.limit);
+    }
     if ((options.after ?? options.since) !== undefined)
       throw badOption('the option `reverse` cannot be combined with `after` or `since`');
     const status = async (): Promise<LogStatus> => LOG_STATUS.decode(await ask(STATUS_QUERY.encode(this.name)));
@@ -621,7 +636,8 @@ export class NamedLog<Value = Uint8Array> implements Log {
     const { service, follows, pages } = this.#access;
     const position = positionIn(this.name, options);
     const { signal: stop } = options;
-    const itemsUntil = (signal: AbortSignal) => itemsIn(pagesOfLog(follows, pages, position, signal), signal);
+    const itemsUntil = (signal: AbortSignal) =>
+      itemsIn(this.#holding(pagesOfLog(follows, pages, position, signal), position), signal);
     return (ended) => looping(service, [ended, stop], itemsUntil, this.#closed);
   }
 }

@@ -1,5 +1,6 @@
 /** Reads a range of one named log page by page, forwards or in reverse. A page is the answer to one read. */
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { beforeFirst } from '../../../storage/log.ts';
 import { logIdAt } from '../format/epochs.ts';
 import { PAGE_BYTES } from '../format/flushed-page.ts';
 import type { LogRecord, LogStatus, Page } from '../format/queries.ts';
@@ -59,8 +60,8 @@ export async function* pagesInReverse(
     throw new ScriptoriumError('LOG_DELETED', `${log} was deleted or restored during the read`);
   };
   let newest = Math.min(from, lastIndex);
-  // If `from` was dropped, the read of that one record throws RANGE_GONE.
-  const oldest = Math.max(Math.min(from, firstIndex), newest - limit + 1);
+  if (from < firstIndex) throw beforeFirst(from, firstIndex);
+  const oldest = Math.max(firstIndex, newest - limit + 1);
   let size = FIRST_WINDOW;
   const nextWindow = async (): Promise<LogRecord[]> => {
     const start = Math.max(oldest, newest - size + 1);

@@ -4,7 +4,9 @@
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { flattened } from '../../../base/flattened.ts';
 import { interruptible, untilAborted } from '../../../base/interruptible.ts';
+import { randomHex } from '../../../base/random.ts';
 import type { CallOptions } from '../../../node/client/log-service.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import {
@@ -18,16 +20,18 @@ import {
   storedPiecesOf,
   withCapturedState,
 } from '../../../storage/log.ts';
+import { type Hold, type PieceGroups, SnapshotHolds, type TellLog } from '../../../storage/snapshot-holds.ts';
 import {
   HIDDEN_OPERATION,
   HIDDEN_STATUS,
   type HiddenOperation,
   hiddenNameOf,
+  numberOfHidden,
   SNAPSHOT,
   type StoredSnapshot,
 } from '../format/hidden-logs.ts';
-import { type Answer, OPERATION, STATUS } from '../format/operations.ts';
-import { LOG_STATUS, SNAPSHOT_QUERY, STATUS_QUERY } from '../format/queries.ts';
+import { type Answer, END_OF_HOLD, OPERATION, STATUS } from '../format/operations.ts';
+import { ABILITY, LOG_STATUS, QUERY, SNAPSHOT_QUERY, STATUS_QUERY } from '../format/queries.ts';
 import { asBytes, recordsIn } from './decoder.ts';
 import type { OrderedChanges } from './ordered-changes.ts';
 import type { PageFetcher } from './page-fetcher.ts';
@@ -63,47 +67,77 @@ interface Saves {
   saved: { readonly index: number } | null;
 }
 
+const ALL_ABILITIES = Uint8Array.of(QUERY.abilities, ABILITY.hasBodies);
+const MAX_LOAD_ATTEMPTS = 5;
+
 export class Snapshots {
+  readonly holds = new SnapshotHolds<string>();
   readonly #access: Access;
   readonly #saves = new Map<string, Saves>();
+  #hasHolds = false;
 
   constructor(access: Access) {
     this.#access = access;
   }
 
+  /** Resolves with the newest snapshot, once the log holds it for this reader. */
   async load(log: string): Promise<SavedSnapshot | null> {
-    const stored = await this.#stored(log);
-    if (stored === null) return null;
-    const { index, byteLength } = stored;
-    const piecesUntil = (ended: AbortSignal) => untilAborted([ended], () => this.#piecesOf(log, stored, ended));
-    return { index, byteLength, [Symbol.asyncIterator]: () => interruptible(piecesUntil) };
+    for (let attempt = 1; ; attempt++) {
+      const [stored, canHold] = await Promise.all([this.#stored(log), this.#canHold()]);
+      if (stored === null) return null;
+      const { index, byteLength, hiddenLog } = stored;
+      let told: Promise<Answer | null> | undefined;
+      const newTeller = (): TellLog => {
+        const id = 1 + Number.parseInt(randomHex(6), 16);
+        return (hold) => {
+          if (canHold) told = this.#tell(log, id, hold);
+        };
+      };
+      const holding = this.holds.forSnapshot(log, numberOfHidden(hiddenLog), index, newTeller, true);
+      // A newer snapshot may have replaced this one just before the hold arrived.
+      if ((await told)?.status === HIDDEN_STATUS.superseded && attempt < MAX_LOAD_ATTEMPTS) continue;
+      const piecesUntil = (ended: AbortSignal) =>
+        flattened(untilAborted([ended], () => holding(this.#piecesOf(log, stored, ended))));
+      return { index, byteLength, [Symbol.asyncIterator]: () => interruptible(piecesUntil) };
+    }
+  }
+
+  /** Holds came with version 8, as did bodies. In an older version, a hold would fail all operations in its command. */
+  async #canHold(): Promise<boolean> {
+    this.#hasHolds ||= ((await this.#access.read(ALL_ABILITIES))[0] ?? 0) >= ABILITY.takesBodies;
+    return this.#hasHolds;
+  }
+
+  /** Resolves with null after a failure. A reader must be able to go on while the cluster refuses changes. */
+  #tell(log: string, id: number, { snapshot, position, isEnded }: Hold): Promise<Answer | null> {
+    const hold = { id, snapshot, position: isEnded ? END_OF_HOLD : position };
+    return this.#access.sender.send({ kind: HIDDEN_OPERATION.holdSnapshot, log, ...hold }).catch(() => null);
   }
 
   async #stored(log: string): Promise<StoredSnapshot | null> {
     return SNAPSHOT.decode(await this.#access.read(SNAPSHOT_QUERY.encode(log)));
   }
 
-  async *#piecesOf(
-    log: string,
-    { hiddenLog, count }: StoredSnapshot,
-    signal: AbortSignal,
-  ): AsyncGenerator<Buffer, void> {
+  async *#piecesOf(log: string, { hiddenLog, count }: StoredSnapshot, signal: AbortSignal): PieceGroups {
     const { pages, read } = this.#access;
     const fetchPage = pages.forReader((query) => read(query, { signal }), signal);
     let left = count;
+    function* bytesOf(records: Iterable<{ readonly bytes: Buffer }>): Generator<Buffer, void> {
+      for (const { bytes } of records) {
+        left -= 1;
+        yield bytes;
+      }
+    }
     try {
       for await (const records of recordsIn(pagesUpToEnd(fetchPage, new Position(hiddenLog, 0, 0), count), asBytes))
-        for (const { bytes } of records) {
-          left -= 1;
-          yield bytes;
-        }
+        yield bytesOf(records);
     } catch (error) {
       if (codeOf(error) !== 'LOG_DELETED') throw error;
     }
     if (left > 0)
       throw new ScriptoriumError(
         'RANGE_GONE',
-        `the snapshot of ${log} cannot be read: a newer snapshot has replaced it`,
+        `the snapshot of ${log} cannot be read: a newer snapshot has replaced it; load the snapshot again`,
       );
   }
 
@@ -237,7 +271,7 @@ export class Snapshots {
   }
 
   /** `index` is that of the snapshot, for messages. */
-  async #ask(operation: HiddenOperation, index: number): Promise<Answer> {
+  async #ask(operation: HiddenOperation & Owner, index: number): Promise<Answer> {
     const { log, writerFence } = operation;
     const answer = await this.#access.sender.send(operation);
     switch (answer.status) {

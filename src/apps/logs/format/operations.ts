@@ -343,7 +343,7 @@ function readOperation(reader: ByteReader, version: number): Operation {
 function readUnmarked(kind: number, reader: ByteReader, version: number): Operation {
   if (kind === OPERATION.hold && version >= 7)
     return { kind, log: reader.ascii(NAME), cursor: readCursor(reader, DELIVERY_CURSOR) };
-  if (isHiddenKind(kind) && version >= 7) return readHiddenOperation(kind, reader);
+  if (isHiddenKind(kind, version)) return readHiddenOperation(kind, reader);
   if (kind !== OPERATION.dropUnread || version < 7) return readWithBase(kind, reader);
   const operation = readWithBase(reader.u8(), reader);
   if (operation.kind !== OPERATION.truncatePrefix && operation.kind !== TIER_OPERATION.setRetention)

@@ -107,6 +107,7 @@ export interface LogStatus {
   readonly fence: number;
   /**
    * Total size of the records, plus 12 bytes for each record. May be too high for a few seconds after a trim or a fork.
+   * Includes the records that a snapshot has left to readers.
    */
   readonly bytes: number;
   /** The age and size beyond which old records are dropped. */

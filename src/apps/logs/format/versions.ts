@@ -7,7 +7,8 @@
  * - Version 7 lets readers hold their logs, counts ids from the time of the first change, and fits the producers of
  *   streams into the memory. It has snapshots and imports, and refuses a trim beyond the end of a log.
  *   Version 6 of the typed runtime contains it.
- * - Version 8 lets an extent grow over the bodies of many batches. Version 7 of the typed runtime contains it.
+ * - Version 8 lets an extent grow over the bodies of many batches, and lets readers hold a snapshot.
+ *   Version 7 of the typed runtime contains it.
  */
 
 export const LOGS_VERSION = 8;

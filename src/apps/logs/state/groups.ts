@@ -54,6 +54,7 @@ interface Logs {
   readonly lowestNumber: number;
   readonly ledger: { readonly admitsCopies: boolean };
   readonly streams: { isJson(id: number): boolean; declareJson(name: string): void };
+  firstIndexOf(name: string): number;
   at(name: string): {
     readonly id: number;
     readonly isClosed: boolean;
@@ -304,8 +305,7 @@ export class Groups {
     if (this.#byLog.get(log)?.length === MAX_GROUPS_IN_LOG)
       return { status: GROUP_STATUS.tooManyInLog, value: MAX_GROUPS_IN_LOG };
     // Do not create a missing log here, because its writer may want to create it as a stream with a content type.
-    const { firstIndex, nextIndex } = this.#logs.at(log).records;
-    const start = from === FROM_END ? nextIndex : from || firstIndex;
+    const start = from === FROM_END ? this.#logs.at(log).records.nextIndex : from || this.#logs.firstIndexOf(log);
     const id = this.#nextNumber();
     this.#add(new Group(this.#logs, this.#totals, { id, log, name, nextIndex: start, settings }));
     return done(id);

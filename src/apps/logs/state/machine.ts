@@ -128,7 +128,7 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
     case STREAM_QUERY.describe:
       return DESCRIPTION.encode(table.streams.describe(DESCRIBE_QUERY.decode(query)));
     case STREAM_QUERY.due:
-      return DUE.encode(table.streams.due(DUE_QUERY.decode(query)));
+      return DUE.encode(table.due(DUE_QUERY.decode(query)));
     case QUERY.traces:
       return TRACES.encode([]);
     case QUERY.catalog:
@@ -143,8 +143,9 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
 }
 
 function read(table: LogTable, query: ByteReader): Uint8Array {
-  const { id, epochs, isClosed, records } = table.at(query.ascii(NAME));
-  const from = Math.max(query.u64(), records.indexSince(query.u64()));
+  const name = query.ascii(NAME);
+  const { id, epochs, isClosed, records } = table.at(name);
+  const from = Math.max(query.u64() || table.firstIndexOf(name), records.indexSince(query.u64()));
   const head = new ByteWriter(64);
   head.u64(id);
   head.u8(Number(isClosed));
@@ -162,7 +163,8 @@ function read(table: LogTable, query: ByteReader): Uint8Array {
 function status(table: LogTable, name: string): Uint8Array {
   const log = table.at(name);
   const { records, fence, cursors } = log;
-  const { firstIndex, nextIndex, byteLength: bytes, retention } = records;
+  const { nextIndex, byteLength: bytes, retention } = records;
+  const firstIndex = table.firstIndexOf(name);
   const lastIndex = nextIndex - 1;
   return LOG_STATUS.encode({ firstIndex, lastIndex, logId: logIdAt(log, lastIndex), fence, bytes, retention, cursors });
 }

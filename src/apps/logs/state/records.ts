@@ -135,6 +135,18 @@ export class Records {
     this.#recount();
   }
 
+  /** Returns the lowest position behind which the records up to `index` take about `maxBytes`, in whole extents. */
+  positionWithin(index: number, maxBytes: number): number {
+    const { extents, tail } = this;
+    if (index < this.#firstIndex) return this.#firstIndex - 1;
+    let left = maxBytes;
+    for (const { length } of tail.read(tail.firstIndex, Math.max(0, index + 1 - tail.firstIndex), ALL)) left -= length;
+    if (left <= 0) return Math.min(index, tail.indexAfter(-left)) - 1;
+    let position = Math.min(this.positionOf(index) + 1, extents.length);
+    while (position > 0 && left > 0) left -= extents.bytesAt(--position);
+    return Math.max(this.#firstIndex, position === 0 ? 0 : extents.at(position).firstIndex) - 1;
+  }
+
   /** Must be called when the log is deleted, so that its data blobs are released. */
   deleted(): void {
     this.truncatePrefix(this.nextIndex);

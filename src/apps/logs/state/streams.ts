@@ -54,6 +54,7 @@ interface Log extends Lineage {
 /** The methods of the table of logs (table.ts) that `Streams` uses. */
 export interface StreamLogs {
   at(name: string): Log;
+  firstIndexOf(name: string): number;
   /** Whether the cluster is on hold after a restore. No stream expires until an operator releases the hold. */
   isHeld(): boolean;
   isForDeadLetters(name: string): boolean;
@@ -84,7 +85,7 @@ const NEW = {
   isDeleted: false,
 };
 /** Maximum number of expired streams in one answer of `due`. */
-const MAX_DUE = 2000;
+export const MAX_DUE = 2000;
 const NO_PRODUCERS = new Producers();
 /**
  * Writers that take a new producer id at each restart leave their old ids behind in every stream, and would fill the
@@ -255,13 +256,13 @@ export class Streams {
     const { id, epochs, isClosed, records } = this.#logs.at(name);
     if (id === 0) return this.#absence(name);
     const { settings = DEFAULT_SETTINGS, deadlineMillis = 0 } = this.#streams.get(id) ?? {};
-    const { firstIndex, nextIndex, retention } = records;
+    const { nextIndex, retention } = records;
     return {
       ...settings,
       id,
       epochs,
       ancestors: this.#ancestorsOf(id),
-      firstIndex,
+      firstIndex: this.#logs.firstIndexOf(name),
       nextIndex,
       deadlineMillis: this.#logs.isHeld() ? 0 : deadlineMillis,
       isClosed,

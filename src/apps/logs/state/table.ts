@@ -41,7 +41,7 @@ import {
 import { isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import type { LogsReport } from '../format/queries.ts';
 import type { LogReader } from '../format/readers.ts';
-import { isStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
+import { type Due, isStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
 import { type Extent, KEEP_ALL, type Retention, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
 import { LOGS_VERSION, OLDEST_LOGS_VERSION } from '../format/versions.ts';
 import { boundOfLog, CURSORS, DATA_BLOBS, LOGS } from './bounds.ts';
@@ -56,6 +56,7 @@ import {
   HEAD,
   type Head,
   hashOfCursor,
+  hashOfHolds,
   hashOfLog,
   hashOfSource,
   hashOfTrimming,
@@ -63,8 +64,9 @@ import {
   ROW,
   type Row,
   type RowOf,
+  type SnapshotHold,
 } from './snapshot/rows.ts';
-import { Streams } from './streams.ts';
+import { MAX_DUE, Streams } from './streams.ts';
 import { applyFlusherOperation } from './tiers/apply.ts';
 import { Ledger } from './tiers/ledger.ts';
 import type { Run } from './tiers/tail.ts';
@@ -81,6 +83,8 @@ export interface NamedRecords extends Lineage, CursorOwner {
   readonly trimIndex: number;
   /** Whether retention drops records even if a reader holds them. */
   readonly dropsUnread: boolean;
+  /** What the readers of the log's snapshots hold (hidden-logs.ts). */
+  readonly snapshotHolds: readonly SnapshotHold[];
 }
 
 /** The fields of a log change only through `#change`, and its cursors only through the methods below it. */
@@ -111,6 +115,7 @@ const FORMAT = formatOf('the named logs', (log: Log) => {
   for (const [name, source] of log.sources) readers.push({ kind: 'source', owner: id, name, source });
   const { trimIndex, dropsUnread } = log;
   if (trimIndex > 0 || dropsUnread) readers.push({ kind: 'trimming', owner: id, trimIndex, dropsUnread });
+  for (const hold of log.snapshotHolds) readers.push({ kind: 'snapshotHold', owner: id, ...hold });
   return rowsOfLog(row, cursors, readers, records.extents.copy(), tail.runs());
 });
 
@@ -139,6 +144,7 @@ const ID_BASE_PERIOD_MILLIS = 2 ** 42;
 
 const NO_CURSORS: Map<string, number> = new Map();
 const NO_SOURCES: Map<string, string> = new Map();
+const NO_HOLDS: readonly SnapshotHold[] = [];
 const NOTHING: NamedRecords = {
   id: 0,
   epochs: NO_EPOCHS,
@@ -150,6 +156,7 @@ const NOTHING: NamedRecords = {
   sources: NO_SOURCES,
   trimIndex: 0,
   dropsUnread: false,
+  snapshotHolds: NO_HOLDS,
 };
 
 export class LogTable {
@@ -159,6 +166,7 @@ export class LogTable {
   readonly ledger = new Ledger();
   readonly streams = new Streams({
     at: (name) => this.at(name),
+    firstIndexOf: (name) => this.firstIndexOf(name),
     isHeld: () => this.#isHeld,
     isForDeadLetters: (name) => this.groups.keepLettersIn(name),
     admits: () => this.admits(1),
@@ -189,7 +197,9 @@ export class LogTable {
       const { retention } = this.at(name).records;
       this.#fork(name, source, this.at(source).records.nextIndex).setRetention(retention);
     },
-    trim: (name, index) => void this.#trim(name, index, false),
+    trim: (name, index) => void this.#trim(name, index, false, heldPositionOf(this.at(name))),
+    hasHolds: () => this.version >= 8,
+    setHolds: (name, holds) => this.#setHolds(this.#open(name), holds),
     close: (name) => this.#change(this.#open(name), { isClosed: true }),
     delete: (name) => this.#delete(name),
   });
@@ -199,6 +209,8 @@ export class LogTable {
   readonly #lanes = new Lanes();
   readonly #cursorIndex = new CursorIndex((name) => this.at(name));
   readonly #mostCursors: Fullest;
+  /** The logs that have `snapshotHolds`. */
+  readonly #withHolds = new Set<Log>();
   /**
    * The logs that the running typed state machine has declared for its events (see `declare`). They cannot be deleted.
    * Not stored in snapshots.
@@ -281,6 +293,28 @@ export class LogTable {
       for (const reader of this.readersOf(name))
         if (reader.position < (slowest?.position ?? Infinity)) slowest = reader;
     return slowest;
+  }
+
+  /** Returns the index of the oldest record that a log shows. Older ones may be stored for the holds on its snapshots. */
+  firstIndexOf(name: string): number {
+    const { records, trimIndex, snapshotHolds } = this.at(name);
+    if (snapshotHolds.length === 0 || trimIndex < records.firstIndex) return records.firstIndex;
+    return Math.max(records.firstIndex, Math.min(trimIndex, this.slowestReaderOf(name)?.position ?? trimIndex) + 1);
+  }
+
+  /** Returns the log's `trimIndex`, as far as the holds on its snapshots allow. */
+  unheldTrimIndexOf(name: string): number {
+    const log = this.at(name);
+    return Math.min(log.trimIndex, heldPositionOf(log));
+  }
+
+  /** Returns the logs for which the leader must propose `expire`: those with an expired stream or hold. */
+  due(timeMillis: number): Due {
+    const { hasDeadlines, names } = this.streams.due(timeMillis);
+    const all = new Set(names);
+    for (const { name, snapshotHolds } of this.#withHolds)
+      if (all.size < MAX_DUE && snapshotHolds.some(({ untilMillis }) => untilMillis <= timeMillis)) all.add(name);
+    return { hasDeadlines: hasDeadlines || this.#withHolds.size > 0, names: [...all] };
   }
 
   /** Whether the limit on the number of logs allows `count` more. */
@@ -403,10 +437,11 @@ export class LogTable {
     if (deletes && this.#declared.has(operation.log)) return OWNED;
     if (this.version >= 7 && 'log' in operation && isHidden(operation.log) && !this.hidden.allows(operation))
       return OWNED;
+    if (operation.kind === STREAM_OPERATION.expire) this.hidden.endStaleHolds(operation.log, timestampMillis);
     if (isGroupOperation(operation)) return this.groups.apply(operation, context);
     if ('log' in operation && operation.log === DELIVERIES_LOG && !TRIMS.has(operation.kind)) return OWNED;
     if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
-    if (isHiddenOperation(operation)) return this.hidden.apply(operation);
+    if (isHiddenOperation(operation)) return this.hidden.apply(operation, timestampMillis);
     if ('basedOn' in operation && !this.#has(operation.basedOn)) return { status: STATUS.baseGone, value: 0 };
     if ('fence' in operation) {
       const { fence } = this.at(operation.log);
@@ -423,7 +458,7 @@ export class LogTable {
       case OPERATION.hold:
         return this.#hold(operation.log, operation.cursor);
       case OPERATION.truncatePrefix:
-        return this.#truncatePrefix(operation);
+        return this.#truncatePrefix(operation, timestampMillis);
       case OPERATION.delete:
         this.#delete(operation.log);
         break;
@@ -502,6 +537,7 @@ export class LogTable {
     const log = this.#open(name);
     log.records.deleted();
     log.records = this.at(source).records.fork(nextIndex, log.id);
+    log.records.truncatePrefix(this.firstIndexOf(source) - 1);
     return log.records;
   }
 
@@ -531,11 +567,13 @@ export class LogTable {
     return DONE;
   }
 
-  #truncatePrefix({ log: name, upTo, dropUnread }: TruncatePrefix): Answer {
+  #truncatePrefix({ log: name, upTo, dropUnread }: TruncatePrefix, timestampMillis: number): Answer {
     const { nextIndex } = this.at(name).records;
     if (upTo >= nextIndex && this.version >= 7) return { status: STATUS.beyondTail, value: nextIndex - 1 };
     if (this.hidden.isNeeded(name, upTo)) return this.#neededBySnapshot(name);
-    return { status: STATUS.done, value: this.#trim(name, Math.min(upTo, nextIndex - 1), dropUnread === true) };
+    const value = this.#trim(name, Math.min(upTo, nextIndex - 1), dropUnread === true);
+    this.hidden.endStaleHolds(name, timestampMillis);
+    return { status: STATUS.done, value };
   }
 
   #neededBySnapshot(name: string): Answer {
@@ -544,13 +582,13 @@ export class LogTable {
 
   /**
    * Readers may still need some of the records up to `wanted`. Drops the rest now, and returns how many had to stay. The
-   * flusher, a background job, drops those once the readers have passed them.
+   * flusher, a background job, drops those once the readers have passed them. The records after `heldPosition` stay too.
    */
-  #trim(name: string, wanted: number, dropsUnread: boolean): number {
+  #trim(name: string, wanted: number, dropsUnread: boolean, heldPosition = wanted): number {
     const log = this.#toChange(name);
     if (log === undefined) return 0;
     const reader = dropsUnread ? null : this.slowestReaderOf(name);
-    log.records.truncatePrefix(Math.min(wanted, reader?.position ?? wanted));
+    log.records.truncatePrefix(Math.min(wanted, heldPosition, reader?.position ?? wanted));
     const held = Math.max(0, wanted + 1 - log.records.firstIndex);
     if (held > 0) this.#change(log, { trimIndex: Math.max(log.trimIndex, wanted) });
     return held;
@@ -575,6 +613,7 @@ export class LogTable {
     this.groups.deleted(name);
     const log = this.#logs.get(name);
     if (log === undefined) return;
+    this.#setHolds(log, NO_HOLDS);
     this.#partitions.remove(log);
     log.records.deleted();
     for (const [cursor, position] of log.cursors) {
@@ -626,6 +665,7 @@ export class LogTable {
       sources: NO_SOURCES,
       trimIndex: 0,
       dropsUnread: false,
+      snapshotHolds: NO_HOLDS,
       partition: null,
       slot: 0,
       freezes: 0,
@@ -642,6 +682,14 @@ export class LogTable {
     this.#partitions.changing(log);
     Object.assign(log, changes);
     this.#count(log, hashOfLog(log) + hashOfTrimming(log) - before);
+  }
+
+  #setHolds(log: Log, holds: readonly SnapshotHold[]): void {
+    if (holds.length === 0 && log.snapshotHolds.length === 0) return;
+    this.#count(log, hashOfHolds(holds) - hashOfHolds(log.snapshotHolds));
+    this.#change(log, { snapshotHolds: holds });
+    if (holds.length > 0) this.#withHolds.add(log);
+    else this.#withHolds.delete(log);
   }
 
   /** Adds to the running checksum of all logs. A log's `records` keep their own part of it up to date. */
@@ -763,6 +811,7 @@ export class LogTable {
         case 'cursor':
         case 'source':
         case 'trimming':
+        case 'snapshotHold':
         case 'extent':
         case 'run':
           if (log?.id !== row.owner) throw misplacedRow();
@@ -770,7 +819,10 @@ export class LogTable {
           else if (row.kind === 'source') this.#storeSource(log, row.name, row.source);
           else if (row.kind === 'trimming')
             this.#change(log, { trimIndex: row.trimIndex, dropsUnread: row.dropsUnread });
-          else log.records.restore(row);
+          else if (row.kind === 'snapshotHold') {
+            const { kind, owner, ...hold } = row;
+            this.#setHolds(log, [...log.snapshotHolds, hold]);
+          } else log.records.restore(row);
           break;
         case 'memory':
         case 'stream':
@@ -790,6 +842,10 @@ export class LogTable {
  */
 const sourceIn = (basedOn: RecordId | undefined, { position }: Cursor): string | undefined =>
   basedOn?.index === position ? basedOn.log : undefined;
+
+/** Returns the position of the slowest hold on a log's snapshots; infinite if there is none. */
+const heldPositionOf = ({ snapshotHolds }: NamedRecords): number =>
+  snapshotHolds.reduce((lowest, { position }) => Math.min(lowest, position), Number.POSITIVE_INFINITY);
 
 const DONE: Answer = { status: STATUS.done, value: 0 };
 const FULL: Answer = { status: STATUS.full, value: MAX_LOGS };

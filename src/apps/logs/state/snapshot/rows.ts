@@ -2,7 +2,8 @@
  * The snapshot of the named logs. It is a head, then rows, and then an empty piece. Each row begins
  * with its kind, and a piece holds whole rows. The rows come in this order:
  * 1. The base of ids, if it is set. A mark, if the log has had a body. Then each data blob.
- * 2. Each log, followed by its cursors, their sources, its trimming, its extents and the runs of records in its tail.
+ * 2. Each log, followed by its cursors, their sources, its trimming, the holds on its snapshots, its extents and the
+ *    runs of records in its tail.
  * 3. The counter of the consumer groups. Then each group, followed by its pending, waiting and sent-back records.
  * 4. The memory, if the machine has been told it. Then each stream, followed by its producers.
  *
@@ -17,6 +18,7 @@ import type { RowFormat } from '../../../../node/machine/freezing/partitions.ts'
 import * as codec from '../../../../wire/codec.ts';
 import { EPOCHS } from '../../format/epochs.ts';
 import { DEAD_LETTER_RANGE, type DeadLetterRange, GROUP_SETTINGS, type GroupSettings } from '../../format/groups.ts';
+import { HOLD_FIELDS } from '../../format/hidden-logs.ts';
 import { NAME_FIELD } from '../../format/names.ts';
 import { STREAM_SETTINGS, TEXT } from '../../format/streams.ts';
 import { EXTENT_WITH_RECORDS, type Extent, RETENTION } from '../../format/tiers.ts';
@@ -104,6 +106,7 @@ const KINDS = {
   memory: struct({ memoryBytes: u64 }),
   // Since version 8:
   hasBodies: struct({}),
+  snapshotHold: struct({ owner: u64, ...HOLD_FIELDS, untilMillis: u64 }),
 };
 
 export const ROW = union(choice(Object.keys(KINDS)) as codec.Codec<string | number>, KINDS);
@@ -136,6 +139,7 @@ const SEED = {
   sentBack: 9,
   source: 10,
   trimming: 11,
+  snapshotHold: 12,
 };
 
 function checksumOf(row: Row): number {
@@ -154,6 +158,8 @@ function checksumOf(row: Row): number {
       return ownedBy(row.owner, hashOfSource(row.name, row.source));
     case 'trimming':
       return ownedBy(row.owner, hashOfTrimming(row));
+    case 'snapshotHold':
+      return ownedBy(row.owner, hashOfHolds([row]));
     case 'idBase':
     case 'memory':
     case 'hasBodies':
@@ -195,6 +201,15 @@ export const hashOfSource = (name: string, source: string): number => mixText(mi
 /** A log with the defaults has no such row, so their hash is 0. */
 export const hashOfTrimming = ({ trimIndex, dropsUnread }: Fields<'trimming'>): number =>
   trimIndex === 0 && !dropsUnread ? 0 : mixWord(mixNumber(SEED.trimming, trimIndex), Number(dropsUnread));
+
+export type SnapshotHold = Fields<'snapshotHold'>;
+
+export const hashOfHolds = (holds: readonly SnapshotHold[]): number =>
+  holds.reduce(
+    (sum, { id, snapshot, position, untilMillis }) =>
+      (sum + mixNumbers(SEED.snapshotHold, [id, snapshot, position, untilMillis])) | 0,
+    0,
+  );
 
 export function hashOfExtent({ dataBlob, offset, firstIndex, count, bytes, oldestMillis }: Extent): number {
   const ofPlace = mixWord(mixNumber(SEED.extent, dataBlob), offset);

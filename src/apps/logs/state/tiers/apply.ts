@@ -25,7 +25,6 @@ import type { Ledger } from './ledger.ts';
 interface TrimmedLog {
   readonly id: number;
   readonly records: Records;
-  readonly trimIndex: number;
   readonly dropsUnread: boolean;
 }
 
@@ -35,6 +34,7 @@ export interface Logs {
   /** True while retention is suspended after a restore. */
   readonly isHeld: boolean;
   at(name: string): TrimmedLog;
+  unheldTrimIndexOf(name: string): number;
   slowestReaderOf(name: string): LogReader | null;
   /** Returns the records of a log for a change; null if there is no such log. */
   recordsToChange(name: string): Records | null;

@@ -130,7 +130,8 @@ class Planner {
    * the first record that is sure to stay, or null if there is nothing to drop.
    */
   #trim(logs: Logs, log: string): number | null {
-    const { id, records, trimIndex, dropsUnread } = logs.at(log);
+    const { id, records, dropsUnread } = logs.at(log);
+    const trimIndex = logs.unheldTrimIndexOf(log);
     const byRetention = excessOf(records, this.#query.nowMillis);
     const isByTrim = trimIndex >= byRetention.firstIndex;
     const wanted = isByTrim ? exactly(trimIndex + 1, byRetention.beforeMillis) : byRetention;
