@@ -1,6 +1,6 @@
 /** Decoders, which turn the bytes of a named log's records into the `value` that readers see. */
 import { BufferPool } from '../../../base/buffer-pool.ts';
-import { compactCopyOf, copyOf, MIN_OWN_BYTES } from '../../../base/unpinned.ts';
+import { compactCopyOf, copyOf, MIN_OWN_BYTES, SLAB_BYTES } from '../../../base/unpinned.ts';
 import { PAGE_BYTES } from '../format/flushed-page.ts';
 import type { LogRecord } from '../format/queries.ts';
 
@@ -75,14 +75,22 @@ function* eachOf<Value>(
   decode: Decoder<Value>,
   signal: AbortSignal | undefined,
 ): Generator<RecordOf<Value>, void> {
-  const starts = [0];
-  for (const { bytes } of page) starts.push(starts.at(-1)! + (bytes.length < MIN_OWN_BYTES ? bytes.length : 0));
-  const spare = spares.take(starts.at(-1)!);
-  for (let at = 0; at < page.length; at++) if (starts[at]! < starts[at + 1]!) spare.set(page[at]!.bytes, starts[at]);
+  const shared: ArrayBufferLike[] = [];
+  /** For each record, the offsets at which it starts and ends in the spare copy. */
+  const offsets = new Array<number>(2 * page.length);
+  for (let at = 0; at < page.length; at++) {
+    const { buffer, byteOffset, length } = page[at]!.bytes;
+    if (length >= MIN_OWN_BYTES) continue;
+    if (shared.length === 0 || buffer !== shared[shared.length - 1]) shared.push(buffer);
+    offsets[2 * at] = (shared.length - 1) * SLAB_BYTES + byteOffset;
+    offsets[2 * at + 1] = offsets[2 * at]! + length;
+  }
+  const spare = spares.take(shared.length * SLAB_BYTES);
+  for (const [at, buffer] of shared.entries()) spare.set(new Uint8Array(buffer), at * SLAB_BYTES);
   for (let at = 0; at < page.length && signal?.aborted !== true; at++) {
     const record = page[at]!;
     if (record.bytes.length > 0) yield decoded(record, decode);
-    else yield decoded({ ...record, bytes: copyOf(spare.subarray(starts[at], starts[at + 1])) }, decode);
+    else yield decoded({ ...record, bytes: copyOf(spare.subarray(offsets[2 * at], offsets[2 * at + 1])) }, decode);
   }
   spares.give(spare);
 }
