@@ -10,6 +10,7 @@
  * out the rest of a shared buffer must expect to find it detached.
  */
 import { markAsUntransferable } from 'node:worker_threads';
+import { copyInto } from './bytes.ts';
 
 /** Small copies share buffers of this size, because allocating a buffer costs much more than copying a few bytes. */
 export const SLAB_BYTES = 8 * 1024;
@@ -57,7 +58,7 @@ export function copyOf(view: Buffer): Buffer;
 export function copyOf(view: Uint8Array): Uint8Array;
 export function copyOf(view: Uint8Array): Uint8Array {
   const copy = Buffer.allocUnsafeSlow(view.length);
-  copy.set(view);
+  copyInto(copy, 0, view);
   return view instanceof Buffer ? copy : new Uint8Array(copy.buffer, 0, copy.length);
 }
 
