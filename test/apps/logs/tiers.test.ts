@@ -16,6 +16,7 @@ import { Ledger } from '../../../src/apps/logs/state/tiers/ledger.ts';
 import { pause, systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import type { Pace } from '../../../src/net/rpc/data-blobs.ts';
 import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
 import { MAX_LATER_DATA_BLOBS } from '../../../src/wire/data-blob.ts';
 import { fc } from '../../harness/property.ts';
@@ -311,6 +312,28 @@ test('a move is ignored if it contradicts the log or its data blob is outdated',
   assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [60, []]);
   assert.equal((await commit(newest, right)).value, 1);
   assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [20, [newest]]);
+});
+
+test('a flush is spread over time, unless the tails are far behind', async (context) => {
+  const world = new FlushedLogs(context, 2 ** 20);
+  const pacedMillis: (number | null)[] = [];
+  const write = world.dataBlobs.write.bind(world.dataBlobs);
+  context.mock.method(
+    world.dataBlobs,
+    'write',
+    async (id: number, bytes: Buffer[], isCompacted: boolean, pace?: Pace) => {
+      const since = world.now;
+      await pace?.(1);
+      if (!isCompacted) pacedMillis.push(pace === undefined ? null : world.now - since);
+      await write(id, bytes, isCompacted);
+    },
+  );
+  for (const halves of [2, 20]) {
+    for (let left = halves; left > 0; left--) await world.appendToTail('a', Buffer.alloc(2 ** 19));
+    await world.pass(5000);
+  }
+  assert.ok(pacedMillis[0]! > 0 && pacedMillis[1] === null, `${pacedMillis}`);
+  assert.equal(world.catalog.tailBytes, 0);
 });
 
 test('a fork keeps the extents that it shares after its origin is trimmed', () => {
