@@ -150,14 +150,14 @@ export class HiddenLogs {
     return DONE;
   }
 
-  /** Replaces the holds of a log, and drops what they no longer need. `index` is that of a new snapshot. */
-  #keepOnly(name: string, holds: readonly SnapshotHold[], index = 0): void {
+  /** Replaces the holds of a log, and drops what they no longer need. */
+  #keepOnly(name: string, holds: readonly SnapshotHold[]): void {
     const logs = this.#logs;
     const { id, trimIndex } = logs.at(name);
     logs.setHolds(name, holds);
     for (const replaced of this.#snapshotsOf(id).slice(1))
       if (!holds.some(({ snapshot }) => snapshot === logs.at(replaced).fence)) logs.delete(replaced);
-    logs.trim(name, Math.max(index, trimIndex));
+    logs.trim(name, trimIndex);
   }
 
   /** Returns the holds that a log has once its snapshot at `index` is closed: a new stretch, and those within bounds. */
@@ -244,8 +244,8 @@ export class HiddenLogs {
     for (const other of logs.hasHolds() ? this.#unfinishedOf(id) : this.#namesOf(id))
       if (other !== pieces && logs.at(other).records.firstIndex <= firstIndex) logs.delete(other);
     logs.close(pieces);
-    if (logs.hasHolds()) this.#keepOnly(name, this.#holdsBehind(name, firstIndex - 1, timeMillis), firstIndex - 1);
-    else logs.trim(name, firstIndex - 1);
+    if (logs.hasHolds()) this.#keepOnly(name, this.#holdsBehind(name, firstIndex - 1, timeMillis));
+    logs.trim(name, firstIndex - 1);
   }
 
   /** Returns the closed hidden logs, the newest first. Of two with the same index, the later one has the higher number. */
