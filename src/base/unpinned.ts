@@ -9,7 +9,7 @@
  * `ArrayBuffer.prototype.transfer` and byte streams ignore that mark (Node.js 20.20). So code that has yet to hand
  * out the rest of a shared buffer must expect to find it detached.
  */
-import { markAsUntransferable } from 'node:worker_threads';
+import * as threads from 'node:worker_threads';
 import { copyInto } from './bytes.ts';
 
 /** Small copies share buffers of this size, because allocating a buffer costs much more than copying a few bytes. */
@@ -21,6 +21,16 @@ const MAX_PINNED_RATIO = 4;
 
 let slab: ArrayBufferLike = new ArrayBuffer(0);
 let usedBytes = 0;
+/** Another runtime, such as Bun or Deno, may lack the mark, or throw that it is not implemented. */
+let hasMarks = true;
+
+function markAsShared(memory: ArrayBufferLike): void {
+  try {
+    if (hasMarks) threads.markAsUntransferable(memory);
+  } catch {
+    hasMarks = false;
+  }
+}
 
 /** True if `memory` is so small that a caller may keep any view of it. */
 export const isUnpinned = (memory: ArrayBufferLike): boolean => memory.byteLength <= SLAB_BYTES;
@@ -44,7 +54,7 @@ export function compactCopyOf(view: Uint8Array): Uint8Array {
   // A slab that was detached has the length 0, so it is replaced too.
   if (usedBytes + length >= slab.byteLength) {
     slab = new ArrayBuffer(SLAB_BYTES);
-    markAsUntransferable(slab);
+    markAsShared(slab);
     usedBytes = 0;
   }
   const copy = view instanceof Buffer ? Buffer.from(slab, usedBytes, length) : new Uint8Array(slab, usedBytes, length);
@@ -65,6 +75,6 @@ export function copyOf(view: Uint8Array): Uint8Array {
 /** Copies neighbouring results together, into a buffer of which each gets a view. `view` has at most SLAB_BYTES. */
 export function sharedCopyOf(view: Uint8Array): ArrayBufferLike {
   const { buffer } = copyOf(view);
-  markAsUntransferable(buffer);
+  markAsShared(buffer);
   return buffer;
 }
