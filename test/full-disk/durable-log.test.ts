@@ -6,6 +6,7 @@ import { isScriptoriumError } from '../../src/base/errors.ts';
 import { DurableLog } from '../../src/storage/durable-log.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { idleTime } from '../harness/idle-time.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
 import { rotation } from '../harness/rotation.ts';
 import { MEBIBYTE, ModelLog, SEGMENT_BYTES, secondsSince, smallDisk } from './disks.ts';
@@ -235,3 +236,19 @@ for (const seed of rotation.seeds(4))
       for (const directory of directories) await directory[Symbol.asyncDispose]();
     }
   });
+
+test('a reader that holds a snapshot does not keep a writer from a full disk', ON_DISK, async (context) => {
+  const directory = join(smallDisk(context, 160).path, 'log');
+  await using log = await DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES });
+  const entry = Buffer.alloc(MEBIBYTE);
+  const save = () => fits(log.saveSnapshot(() => ({ index: log.lastIndex, pieces: [entry] })));
+  idleTime(context); // No hold expires.
+  await save();
+  const held = (await log.loadSnapshot())!;
+  // These appends are more than the disk has, and fewer than a hold may keep.
+  for (let count = 1; count <= 200; count++) {
+    await until('space', () => fits(log.append(entry)), PATIENCE_MILLIS);
+    if (count % 10 === 0) await until('space for a snapshot', save, PATIENCE_MILLIS);
+  }
+  await assert.rejects(held.read().next(), { code: 'RANGE_GONE' });
+});
