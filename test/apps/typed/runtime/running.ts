@@ -15,6 +15,7 @@ import { decodeValue, encodeValue } from '../../../../src/apps/typed/values/inde
 import type { LogService } from '../../../../src/node/client/log-service.ts';
 import type { StateMachine, StateMachineFactory } from '../../../../src/node/machine/contract.ts';
 import { Entry } from '../../../../src/node/machine/entry.ts';
+import { MemoryDataBlobs } from '../../logs/memory-data-blobs.ts';
 
 export type Seen = [status: string, value: unknown];
 
@@ -30,9 +31,10 @@ export class Running {
   readonly machine: StateMachine;
   nowMillis = 1_000_000;
   #index = 0;
+  readonly #dataBlobs = new MemoryDataBlobs();
   /** A log service for clients whose reads never wait. */
   readonly service = {
-    propose: async (command: Uint8Array) => ({ result: this.apply(command), index: this.#index }),
+    propose: async (command, options) => ({ result: this.apply(command, options?.outOfLineValue), index: this.#index }),
     read: async (query: Uint8Array) => this.machine.read(query),
   } as LogService;
 
@@ -44,8 +46,9 @@ export class Running {
     this.#index = from.#index;
   }
 
-  apply(command: Uint8Array): Uint8Array | undefined {
-    return this.machine.apply(command, new Entry(++this.#index, 1, this.nowMillis));
+  apply(command: Uint8Array, value?: Uint8Array): Uint8Array | undefined {
+    const place = value && this.#dataBlobs.place(this.machine, ++this.#index, value);
+    return this.machine.apply(command, new Entry(++this.#index, 1, this.nowMillis, place));
   }
 
   call(name: string, input?: unknown, key?: string): Seen {
