@@ -100,7 +100,7 @@ void NativeBlobReads::ResetBlob(const Napi::CallbackInfo& info) {
   if (ReadBlobNumbers(info, numbers)) server_->ResetBlob(numbers[0], numbers[1], static_cast<uint32_t>(numbers[2]));
 }
 
-// JavaScript: addRun(shard, dataBlob, block, blocks, segment, position).
+// JavaScript: addRun(shard, dataBlob, offset, length, segment, position).
 void NativeBlobReads::AddRun(const Napi::CallbackInfo& info) {
   uint64_t numbers[6];
   if (!ReadBlobNumbers(info, numbers)) return;

@@ -31,21 +31,28 @@ struct MemoryFile final : BlobFile {
 };
 
 // Data blob 1 has six blocks in its own file, and two runs in segment 1, of which the first overlaps that file. Data
-// blob 2 has two runs with a gap between them.
+// blob 2 has two runs with a gap between them, and then two bodies that meet inside a block.
 struct Disk {
   Disk() {
     static const Bytes own_bytes = StoredBlocks({1, 0, 6}, false);
-    static const std::pair<BlockRange, Bytes> runs[] = {Stored({1, 4, 5}), Stored({2, 0, 3}), Stored({1, 9, 1}),
-                                                        Stored({2, 4, 4})};
+    constexpr uint32_t kBlock = kBlobBlockBytes;
+    static const Stored runs[] = {{1, 4 * kBlock, 5 * kBlock}, {2, 0, 3 * kBlock},
+                                  {1, 9 * kBlock, kBlock},     {2, 4 * kBlock, 4 * kBlock},
+                                  {2, 8 * kBlock, 17'000},     {2, 8 * kBlock + 17'000, 20'000}};
     own.bytes = own_bytes;
     places.Reset(1, 6 * kBlobBlockBytes);
-    for (const auto& [range, bytes] : runs) {
+    for (const auto& [blob, offset, length, bytes] : runs) {
       segment.bytes.resize(segment.bytes.size() + 77);
-      places.Add(range.blob, {range.block, range.blocks, 1, static_cast<uint32_t>(segment.bytes.size())});
+      places.Add(blob, {offset, length, 1, static_cast<uint32_t>(segment.bytes.size())});
       segment.bytes.insert(segment.bytes.end(), bytes.begin(), bytes.end());
     }
   }
-  static std::pair<BlockRange, Bytes> Stored(const BlockRange& range) { return {range, StoredBlocks(range, true)}; }
+  struct Stored {
+    uint64_t blob;
+    uint32_t offset;
+    uint32_t length;
+    Bytes bytes = StoredBody(blob, offset, length);
+  };
 
   BlobPlaces places{kBlobCluster};
   MemoryFile own;
@@ -54,7 +61,7 @@ struct Disk {
 };
 
 BlockRange TakeRange(Input& input) {
-  return {1u + input.Take<uint8_t>() % 2, input.Take<uint8_t>() % 11u, 1u + input.Take<uint8_t>() % 6};
+  return {1u + input.Take<uint8_t>() % 2, input.Take<uint8_t>() % 15u, 1u + input.Take<uint8_t>() % 6};
 }
 
 }  // namespace

@@ -28,27 +28,40 @@ struct BlobFileId {
   bool operator==(const BlobFileId&) const = default;
 };
 
-// Consecutive blocks of a blob that lie together in one file. Their checksums directly follow the last block.
+// Bytes of a blob that have arrived in one batch, and lie in a segment of the journal. They are followed by a checksum
+// for each *part* of 4 KiB, counted from the run's start (src/wire/batch/body.ts).
+struct BlobRun {
+  uint32_t offset;  // In the blob.
+  uint32_t length;
+  uint32_t segment;
+  uint32_t position;  // In the segment.
+  uint32_t end() const { return offset + length; }
+  bool is_whole_blocks() const { return (offset | length) % kBlobBlockBytes == 0; }
+  bool operator==(const BlobRun&) const = default;
+};
+
+// Consecutive blocks of a blob that one read of one file yields. Unless `runs` says otherwise, they lie side by side,
+// and their checksums directly follow the last block.
 struct BlobPlace {
   BlobFileId file;
   uint64_t position;  // The byte offset of the first block in the file.
   uint32_t block;
   uint32_t blocks;
   uint32_t salt;  // The stored checksum of block number N is its CRC32C XOR `salt` XOR N.
+  // Set if the blocks must be gathered from runs that begin or end inside a block. The last run may end inside the last
+  // block. `position` is then that of the first run.
+  std::vector<BlobRun> runs = {};
   uint32_t end() const { return block + blocks; }
 };
 
 // The places of one shard.
 class BlobPlaces {
  public:
-  // Whole blocks of a blob that arrived in one batch, and lie in a segment of the journal. The event loop serves the
-  // bytes of a batch that begins or ends inside a block.
-  struct Run {
-    uint32_t block;
-    uint32_t blocks;
-    uint32_t segment;
-    uint32_t position;
-  };
+  // A run that begins or ends inside a block has a place only if it is this long. The event loop serves shorter ones.
+  // Runs are gathered only across gaps of at most this size, so that most of what is read is also used.
+  static constexpr uint32_t kMinGatheredBytes = 16 << 10;
+  // The most blocks in a place that is gathered. With the gaps, they then take less than 1 MiB in their file.
+  static constexpr uint32_t kMaxGatheredBlocks = 112;
 
   explicit BlobPlaces(const std::array<uint8_t, 16>& cluster_id, uint64_t shard = 0)
       : cluster_id_(cluster_id), shard_(shard) {}
@@ -58,7 +71,7 @@ class BlobPlaces {
   void Clear() { copies_.clear(); }
   // Records a run, which replaces the runs that it overlaps. Reset() and Add() ignore a place that no data blob can
   // have, because the numbers come from the disk.
-  void Add(uint64_t blob, const Run& run);
+  void Add(uint64_t blob, const BlobRun& run);
 
   std::optional<BlobPlace> Find(uint64_t blob, uint32_t block) const;
   // True if `place`, which Find() has returned for `blob`, is still where its blocks lie.
@@ -69,7 +82,7 @@ class BlobPlaces {
  private:
   struct Copy {
     uint32_t own_bytes = 0;
-    std::vector<Run> runs;  // Sorted by their first block. They do not overlap.
+    std::vector<BlobRun> runs;  // Sorted by their offsets. They do not overlap.
   };
 
   uint32_t SaltOf(uint64_t blob, bool is_in_segment) const;

@@ -2,6 +2,7 @@
 #include "reads/disk_reads.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "base/assert.h"
 #include "base/crc32c.h"
@@ -19,6 +20,20 @@ uint32_t SumGroupOf(const BlobPlace& place, uint32_t block) { return block - (bl
 uint32_t SumGroupEnd(const BlobPlace& place, uint32_t block) {
   return std::min(SumGroupOf(place, block) + kSumGroupBlocks, place.end());
 }
+
+// The whole parts of a run that have any of the blob's bytes from `start` up to `end`. Offsets count from the run's
+// start.
+struct Parts {
+  Parts(const BlobRun& run, uint32_t start, uint32_t end)
+      : from(static_cast<uint32_t>(RoundDown(std::max(start, run.offset) - run.offset, kBlobBlockBytes))),
+        to(static_cast<uint32_t>(std::min<uint64_t>(run.length, RoundUp(end - run.offset, kBlobBlockBytes)))),
+        sums_position(uint64_t{run.position} + run.length + from / kBlobBlockBytes * kBlobSumBytes),
+        sums_bytes(RoundUp(to - from, kBlobBlockBytes) / kBlobBlockBytes * kBlobSumBytes) {}
+  const uint32_t from;
+  const uint32_t to;
+  const uint64_t sums_position;
+  const size_t sums_bytes;
+};
 
 // Sorts the ranges, and joins those that touch or overlap.
 std::vector<BlockRange> JoinRanges(std::vector<BlockRange> ranges) {
@@ -54,6 +69,19 @@ std::span<const uint8_t> BlobFile::StoredSums(uint64_t position, size_t bytes) {
 
 DiskRead::DiskRead(const BlobPlace& place, const BlockRange& range)
     : place_(place), range_(range), position_(place.position + uint64_t{range.block - place.block} * kBlobBlockBytes) {
+  if (!place.runs.empty()) {
+    SCRIPTORIUM_ASSERT(range.block == place.block && range.end() <= place.end(), "a gathered read begins its place");
+    const uint32_t start = range.block * kBlobBlockBytes;
+    const uint32_t end = range.end() * kBlobBlockBytes;
+    position_ = uint64_t{place.runs[0].position} + Parts(place.runs[0], start, end).from;
+    for (const BlobRun& run : place.runs) {
+      if (run.offset >= end) break;
+      const Parts parts(run, start, end);
+      end_position_ =
+          parts.to == run.length ? parts.sums_position + parts.sums_bytes : uint64_t{run.position} + parts.to;
+    }
+    return;
+  }
   const uint32_t group = SumGroupOf(place, range.block);
   const uint32_t group_end = SumGroupEnd(place, range.block);
   SCRIPTORIUM_ASSERT(range.block >= place.block && range.end() <= group_end && range.blocks <= kMaxBlocks,
@@ -65,22 +93,65 @@ DiskRead::DiskRead(const BlobPlace& place, const BlockRange& range)
 }
 
 size_t DiskRead::memory_bytes() const {
-  return RoundUp(end_position_, kBlobReadAlignment) - RoundDown(position_, kBlobReadAlignment);
+  const uint64_t blocks_end = position_ + uint64_t{range_.blocks} * kBlobBlockBytes;
+  return RoundUp(std::max(end_position_, blocks_end), kBlobReadAlignment) - RoundDown(position_, kBlobReadAlignment);
 }
 
 bool DiskRead::Run(BlobFile& file) {
   const uint64_t start = RoundDown(position_, kBlobReadAlignment);
-  if (file.ReadAt(start, {memory.get(), memory_bytes()}) < end_position_ - start) return false;
+  const size_t bytes = RoundUp(end_position_, kBlobReadAlignment) - start;
+  if (file.ReadAt(start, {memory.get(), bytes}) < end_position_ - start) return false;
+  sums_.resize(range_.blocks * kBlobSumBytes);
+  return place_.runs.empty() ? CheckBlocks(file) : GatherBlocks(file);
+}
+
+bool DiskRead::CheckBlocks(BlobFile& file) {
+  const uint64_t start = RoundDown(position_, kBlobReadAlignment);
   const std::span<const uint8_t> stored = end_position_ > sums_position_
                                               ? std::span(memory.get() + (sums_position_ - start), sums_bytes_)
                                               : file.StoredSums(sums_position_, sums_bytes_);
   if (stored.empty()) return false;
   const uint32_t group = SumGroupOf(place_, range_.block);
-  sums_.resize(range_.blocks * kBlobSumBytes);
   for (uint32_t block = range_.block; block < range_.end(); ++block) {
     const uint32_t sum = Load<uint32_t>(&stored[(block - group) * kBlobSumBytes]) ^ place_.salt ^ block;
     if (Crc32c(Blocks(block, 1).data(), kBlobBlockBytes) != sum) return false;
     Store<uint32_t>(&sums_[(block - range_.block) * kBlobSumBytes], sum);
+  }
+  return true;
+}
+
+// Checks the parts of each run, moves their bytes to the front of the memory, and sums the blocks that they form there.
+// A move never reaches the run's checksums or a later run, because they lie behind its source.
+bool DiskRead::GatherBlocks(BlobFile& file) {
+  const auto at = [&](uint64_t position) {
+    return memory.get() + (position - RoundDown(position_, kBlobReadAlignment));
+  };
+  const uint32_t start = range_.block * kBlobBlockBytes;
+  const uint32_t end = range_.end() * kBlobBlockBytes;
+  uint8_t* const blocks = at(position_);
+  uint32_t filled = start;
+  for (const BlobRun& run : place_.runs) {
+    if (run.offset >= end) break;
+    const Parts parts(run, start, end);
+    const std::span<const uint8_t> stored = parts.to == run.length
+                                                ? std::span(at(parts.sums_position), parts.sums_bytes)
+                                                : file.StoredSums(parts.sums_position, parts.sums_bytes);
+    if (stored.empty()) return false;
+    // The salt of a part is as toggleSaltOfParts() in src/wire/blob.ts computes it.
+    const uint32_t salt = place_.salt ^ (run.offset % kBlobBlockBytes << 16);
+    for (uint32_t part = parts.from; part < parts.to; part += kBlobBlockBytes) {
+      const uint32_t sum = Load<uint32_t>(&stored[(part - parts.from) / kBlobBlockBytes * kBlobSumBytes]);
+      const uint32_t found =
+          Crc32c(at(uint64_t{run.position} + part), std::min<uint32_t>(kBlobBlockBytes, parts.to - part));
+      if (found != (sum ^ salt ^ ((run.offset + part) / kBlobBlockBytes))) return false;
+    }
+    const uint32_t next = std::min(end, run.end());
+    std::memmove(blocks + (filled - start), at(uint64_t{run.position} + (filled - run.offset)), next - filled);
+    filled = next;
+  }
+  std::memset(blocks + (filled - start), 0, end - filled);
+  for (uint32_t block = 0; block < range_.blocks; ++block) {
+    Store<uint32_t>(&sums_[block * kBlobSumBytes], Crc32c(blocks + size_t{block} * kBlobBlockBytes, kBlobBlockBytes));
   }
   return true;
 }

@@ -61,14 +61,17 @@ class DiskRead {
   Outcome outcome = Outcome::kPending;
 
  private:
+  bool CheckBlocks(BlobFile& file);
+  bool GatherBlocks(BlobFile& file);
+
   const BlobPlace place_;
   const BlockRange range_;
   // These three fields are byte offsets in the file. `sums_position_` is that of the group of checksums that covers
-  // the range. The read includes that group if it directly follows the range.
-  const uint64_t position_;
-  uint64_t sums_position_;
+  // the range. The read includes that group if it directly follows the range. A gathered read has no such group.
+  uint64_t position_;
+  uint64_t sums_position_ = 0;
   uint64_t end_position_;
-  size_t sums_bytes_;
+  size_t sums_bytes_ = 0;
   std::vector<uint8_t> sums_;
 };
 

@@ -87,7 +87,7 @@ void ReadServer::ResetBlob(uint64_t shard, uint64_t blob, uint32_t own_bytes) {
   ShardOf(shard)->places.Reset(blob, own_bytes);
 }
 
-void ReadServer::AddRun(uint64_t shard, uint64_t blob, const BlobPlaces::Run& run) {
+void ReadServer::AddRun(uint64_t shard, uint64_t blob, const BlobRun& run) {
   const std::lock_guard lock(mutex_);
   ShardOf(shard)->places.Add(blob, run);
 }

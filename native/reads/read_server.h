@@ -110,7 +110,7 @@ class ReadServer {
 
   // See BlobPlaces.
   void ResetBlob(uint64_t shard, uint64_t blob, uint32_t own_bytes);
-  void AddRun(uint64_t shard, uint64_t blob, const BlobPlaces::Run& run);
+  void AddRun(uint64_t shard, uint64_t blob, const BlobRun& run);
   // Accepts read tokens that were signed with `key`, until `until_millis` on the boot clock.
   void AddKey(uint64_t shard, Bytes key, double until_millis);
   // Forgets the places, keys and counts of a shard. If it still has links, all their requests are passed on.

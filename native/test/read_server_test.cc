@@ -42,7 +42,8 @@ class Scribe {
     Frame segment;
     for (const BlockRange& run : kRuns) {
       segment.resize(segment.size() + 123);
-      server.AddRun(0, 2, {run.block, run.blocks, 5, static_cast<uint32_t>(segment.size())});
+      server.AddRun(
+          0, 2, {run.block * kBlobBlockBytes, run.blocks * kBlobBlockBytes, 5, static_cast<uint32_t>(segment.size())});
       const Frame stored = StoredBlocks(run, true);
       segment.insert(segment.end(), stored.begin(), stored.end());
     }
@@ -157,6 +158,28 @@ TEST("the read server sends blocks from a blob's own file, and from a segment be
     reader.Send({MakeReadBlob(4, {2, 0, 23})});
     CHECK(reader.Gets(4, {{2, 0, 23}}));
   }
+}
+
+TEST("the read server gathers blocks from bodies, and passes on what needs a short, distant or damaged body") {
+  Scribe scribe;
+  // The length of each body of data blob 3, and the gap before it. They end in the blocks 4, 248, 253, 258, 258, 263.
+  constexpr std::pair<uint32_t, uint32_t> kBodies[] = {{17'001, 80},     {1'000'000, 9000}, {20'000, 1},
+                                                       {20'000, 30'000}, {100, 80},         {20'000, 80}};
+  Frame segment;
+  uint32_t offset = 0;
+  for (const auto& [length, gap] : kBodies) {
+    segment.resize(segment.size() + gap);
+    scribe.server.AddRun(0, 3, {offset, length, 6, static_cast<uint32_t>(segment.size())});
+    const Frame stored = StoredBody(3, offset, length);
+    segment.insert(segment.end(), stored.begin(), stored.end());
+    offset += length;
+  }
+  segment[segment.size() - 10'000] ^= 1;
+  scribe.Write(SegmentName(6), segment);
+  Reader reader(scribe);
+  CHECK(reader.Reads({{3, 0, 253}}));
+  CHECK(reader.Reads({{3, 4, 1}, {3, 100, 2}, {3, 248, 1}, {3, 254, 4}, {3, 259, 1}}));
+  for (const uint32_t block : {253, 258, 260, 263}) CHECK(reader.IsPassedOn(MakeReadBlob(4, {3, block, 1})));
 }
 
 TEST("the read server passes on every request that lacks a right, a valid token or a place") {

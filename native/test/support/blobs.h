@@ -40,6 +40,21 @@ inline std::vector<uint8_t> StoredBlocks(const BlockRange& range, bool is_in_seg
   return bytes;
 }
 
+// Returns `length` bytes of `blob` from `offset` on, followed by the checksums of their parts, as a body stores them.
+inline std::vector<uint8_t> StoredBody(uint64_t blob, uint32_t offset, uint32_t length) {
+  const uint32_t first = offset / kBlobBlockBytes;
+  const std::vector<uint8_t> blocks = StoredBlocks({blob, first, length / kBlobBlockBytes + 2}, true);
+  std::vector<uint8_t> bytes(&blocks[offset % kBlobBlockBytes], &blocks[offset % kBlobBlockBytes + length]);
+  std::vector<uint8_t> name{0};
+  AppendNumber<uint64_t>(&name, blob);
+  const uint32_t salt = Crc32c(name.data(), name.size()) ^ (offset % kBlobBlockBytes << 16);
+  for (uint32_t at = 0; at < length; at += kBlobBlockBytes) {
+    const uint32_t sum = Crc32c(&bytes[at], std::min<uint32_t>(kBlobBlockBytes, length - at));
+    AppendNumber<uint32_t>(&bytes, sum ^ salt ^ (first + at / kBlobBlockBytes));
+  }
+  return bytes;
+}
+
 // Stands in for the HMAC, which needs the OpenSSL of Node.js.
 inline std::vector<uint8_t> FakeMac(std::span<const uint8_t> key, std::span<const uint8_t> message) {
   std::vector<uint8_t> mac(32);

@@ -168,7 +168,7 @@ export interface NativeLink {
 export interface NativeBlobReads {
   serve(shard: number, links: NativeLinks, id: number, mayUseTokens: boolean, mayReadWithoutToken: boolean): boolean;
   resetBlob(shard: number, dataBlob: number, ownBytes: number): void;
-  addRun(shard: number, dataBlob: number, block: number, blocks: number, segment: number, position: number): void;
+  addRun(shard: number, dataBlob: number, offset: number, length: number, segment: number, position: number): void;
   addKey(shard: number, key: Uint8Array, validMillis: number): void;
   limitDisk(bytes: number): void;
   forgetShard(shard: number): void;

@@ -23,7 +23,7 @@ export interface LoggedRange extends DataBlobRange {
   readonly position: number;
 }
 
-export const isWholeBlocks = ({ offset, length }: DataBlobRange): boolean => (offset | length) % BLOB_BLOCK_BYTES === 0;
+const isWholeBlocks = ({ offset, length }: DataBlobRange): boolean => (offset | length) % BLOB_BLOCK_BYTES === 0;
 
 /** Bounds the work of taking one range out of a run. */
 const MAX_RANGES = 256;

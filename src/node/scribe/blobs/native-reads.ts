@@ -21,8 +21,6 @@ import type { PeriodicTask } from '../../../base/periodic-task.ts';
 import { whyForbidden } from '../../../net/links/permission.ts';
 import type { Link } from '../../../net/links/transport/transport.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
-import { isWholeBlocks } from '../../../storage/blobs/runs.ts';
-import { blocksIn } from '../../../wire/blob.ts';
 import type { ClientRequest } from '../../../wire/client-protocol.ts';
 import { ReadDepth } from './read-depth.ts';
 import type { ReadTokenKeys } from './read-token-keys.ts';
@@ -74,10 +72,7 @@ export class NativeReads {
     keys.onNewKey = (key, validMillis) => native.addKey(shard, key, validMillis);
     files.watchPlaces({
       reset: (dataBlob, ownBytes) => native.resetBlob(shard, dataBlob, ownBytes),
-      added: (range) => {
-        const { dataBlob, offset, length, segment, position } = range;
-        if (isWholeBlocks(range)) native.addRun(shard, dataBlob, blocksIn(offset), blocksIn(length), segment, position);
-      },
+      added: (range) => native.addRun(shard, range.dataBlob, range.offset, range.length, range.segment, range.position),
     });
     const failure = 'the scribe cannot tell whether it has aborted links of readers';
     this.#watch = periodicJob(alarms, failure, WATCH_MILLIS, async () => this.#reportAborts(alarms));

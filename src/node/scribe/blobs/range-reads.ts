@@ -1,6 +1,6 @@
 /**
  * Serves the requests to read ranges of blobs that the addon does not answer itself (native-reads.ts): those on links
- * that are not native, those for bodies, snapshots and bundles, and those whose blocks are absent or damaged. It also
+ * that are not native, those for small bodies, snapshots and bundles, and those whose blocks are absent or damaged. It also
  * serves the worker in the scribe's own thread. The disk fills the buffer from which a reply is sent. All readers share one limit on the blocks that are being read, so that many
  * readers cannot delay the writes of the log.
  */
