@@ -26,7 +26,7 @@ export class Entry implements BuiltInEntryContext {
       pack: outOfLineValue.dataBlob,
       offset: outOfLineValue.offset,
       length: outOfLineValue.length,
-      isTimed: outOfLineValue.isTimed === true,
+      ...(outOfLineValue.isTimed === true && { isTimed: true }),
     };
     this.index = index;
     this.term = term;

@@ -16,7 +16,7 @@ function keeperWith(freeBytes: number) {
     [1, 2, 3],
     [4, 5],
   ];
-  const files = { folder, kept: { victims }, find: () => ({ isWhole: true, blocks: BLOB_BYTES / BLOB_BLOCK_BYTES }) };
+  const files = { folder, kept: { victims }, find: () => ({ isWhole: true, bytes: BLOB_BYTES }) };
   const options = { labels: { files }, freeBytes: async () => freeBytes };
   return { folder, keeper: new BlobKeeper(options as never, { isNearlyFull: true } as never) };
 }

@@ -116,9 +116,8 @@ test('the key-value store stops on a worker whose state differs, and recovers fr
 test('named logs stop on a worker whose state differs', async (context) => {
   const rig = await startRig(context);
   const { leader } = await startStutterers(rig, NAMED_LOGS);
-  const log = new NamedLogs(leader, TIMEOUT).log('orders');
-  await log.append(Buffer.from('twice'));
-  await log.append(Buffer.from('once'));
+  const log = new NamedLogs(leader, TIMEOUT).log('twice');
+  for (const text of ['first', 'second']) await log.append(Buffer.from(text));
   await assertOnlyFollowerStops(rig, /gives different results/);
 });
 

@@ -13,7 +13,7 @@ const [FULL, LAST] = [...encodePieces([Buffer.alloc(OUT_OF_LINE_PIECE_BYTES + 1)
 ];
 
 test('N04: an out-of-line value is refused if a bit is flipped or its length is not as declared', () => {
-  assert.deepEqual(new OutOfLineReceiver().finish(1, LAST), { length: 1, pieces: [LAST] });
+  assert.deepEqual(new OutOfLineReceiver().finish(1, LAST), Buffer.alloc(1));
   for (const { bytes, bit } of bitFlips(LAST))
     if (bit % 31 === 0) assert.throws(() => new OutOfLineReceiver().finish(1, bytes), { code: 'BAD_FRAME' });
   for (const length of [4097, OUT_OF_LINE_PIECE_BYTES + 1])

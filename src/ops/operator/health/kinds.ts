@@ -193,7 +193,7 @@ export const DERIVED_ALARMS = {
   },
   'damaged-data-blob': {
     severity: 'bad',
-    costs: 'old records of named logs cannot be read without a good copy of each block',
+    costs: 'records of named logs cannot be read without a good copy of each block',
     remedy:
       'wait for the repair from other scribes; if the alarm stays, trim the logs whose reads fail, or restore a backup',
   },
