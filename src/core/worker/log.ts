@@ -19,6 +19,13 @@ const COMPACT_AFTER = 1024;
  */
 const SHARED_BYTES = 64 * 1024;
 
+/**
+ * What a batch counts for in the window. A head counts with its body. Otherwise a learner would keep so many heads that
+ * their objects would take several times the window.
+ */
+const weightOf = (batch: Batch): number =>
+  batch.bytes.length + (batch.kind === 'command' && isStub(batch) ? batch.place!.length : 0);
+
 export class VolatileLog {
   readonly terms: TermMap;
   /** The batches in log order, from the position `#head` on. Earlier slots are empty. */
@@ -29,7 +36,7 @@ export class VolatileLog {
    * means that the log has no stub.
    */
   #lastStub: Index = 0;
-  /** Total size of all batches. */
+  /** Total weight of all batches. */
   #bytes = 0;
   /** Total size of the batches after `#applied`. */
   #unappliedBytes = 0;
@@ -72,7 +79,7 @@ export class VolatileLog {
     this.terms.append(batch.count, batch.term);
     this.#batches.push(batch);
     if (isStub(batch)) this.#lastStub = lastIndex(batch);
-    this.#bytes += batch.bytes.length;
+    this.#bytes += weightOf(batch);
     this.#unappliedBytes += batch.bytes.length;
     this.#timestampMillis = Math.max(this.#timestampMillis, batch.timestampMillis);
   }
@@ -81,9 +88,9 @@ export class VolatileLog {
     assert(from > this.#applied, 'applied entries are never truncated');
     this.terms.truncateFrom(from);
     while (this.#batches.length > this.#head && (this.#batches.at(-1) as Batch).firstIndex >= from) {
-      const { length } = (this.#batches.pop() as Batch).bytes;
-      this.#bytes -= length;
-      this.#unappliedBytes -= length;
+      const batch = this.#batches.pop() as Batch;
+      this.#bytes -= weightOf(batch);
+      this.#unappliedBytes -= batch.bytes.length;
     }
     const last = this.#batches.at(-1);
     assert(last === undefined || lastIndex(last) === this.tail.index, 'a truncation never splits a batch');
@@ -110,7 +117,7 @@ export class VolatileLog {
       const batch = this.#batches[this.#head] as Batch;
       const keptBytes = lastIndex(batch) <= shared ? Math.min(SHARED_BYTES, windowBytes) : windowBytes;
       if (lastIndex(batch) > this.#applied || this.#bytes <= keptBytes) break;
-      this.#bytes -= batch.bytes.length;
+      this.#bytes -= weightOf(batch);
       this.#batches[this.#head++] = undefined; // free the batch now; the array is shortened later (R16)
       dropped = batch;
     }

@@ -2,10 +2,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
+import { VolatileLog } from '../../../src/core/worker/log.ts';
 import { at, Bench, batch, sent } from './bench.ts';
 
 const BATCH_BYTES = 100;
 const LAST_INDEX = 41;
+
+test('a head counts with its body, so that a learner keeps no more batches than a leader', () => {
+  const log = new VolatileLog(at(0, 0), 0);
+  const place = { dataBlob: 1, offset: 0, length: 992 };
+  for (let index = 1; index <= 10; index++) log.append({ ...batch(index, 1), place });
+  log.applied(10, 0, 3000);
+  assert.deepEqual(log.base, at(7, 1));
+});
 
 test('a leader doubles the messages in flight to a lagging follower with each answer, up to the window', () => {
   const roomy = { windowBytes: 1 << 20, maxUnappliedBytes: 1 << 20, maxInflightMessages: 64 };
