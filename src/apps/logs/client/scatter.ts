@@ -4,7 +4,7 @@
  *
  * That costs an extent for each append, unless the log's previous append lies directly before it. If a client spreads
  * tiny appends over many logs, the leader has to read all those extents back in order to merge them. A flush of the tails
- * does the same work from memory. docs/internals/log-storage.md has the measurement.
+ * does the same work from memory.
  */
 
 /** Larger appends never go to a tail. */
