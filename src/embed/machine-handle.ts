@@ -9,7 +9,6 @@ import { CodeCheck } from '../apps/typed/client/code-check.ts';
 import { type MachineClient, type MachineType, machineClient } from '../apps/typed/client/machine-client.ts';
 import { onAbort } from '../base/abort.ts';
 import { type Alarm, shown } from '../base/alarms/alarms.ts';
-import { BufferPool } from '../base/buffer-pool.ts';
 import { asBuffer } from '../base/bytes.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -31,11 +30,11 @@ import { EMPTY_VIEW, type Leader, type NodeCode, type View } from './channel/vie
 import { DeployWaits } from './deploy-waits.ts';
 import type { Drain } from './drain.ts';
 import { LeaderTask } from './leader-task.ts';
+import { ReadMemory } from './read-memory.ts';
 import { explainDelay, untilReady } from './until-ready.ts';
 import type { WorkerRequests } from './worker-requests.ts';
 
-/** The memory into which a node's own scribe reads for this thread. Copying each reply would cause many full collections. */
-const sharedForReads = new BufferPool(16 * 1024 * 1024, (bytes) => Buffer.from(new SharedArrayBuffer(bytes)));
+const sharedForReads = new ReadMemory();
 
 /** The events of an embedded node or of one of its shards, with the arguments of their listeners. */
 export interface MachineEvents {
@@ -180,10 +179,10 @@ export class MachineHandle<
     if (copies !== null) return copies.map(asBuffer);
     let isReleased = false;
     const release = (): void => {
-      if (!isReleased) sharedForReads.give(memory);
+      if (!isReleased) sharedForReads.give(memory!);
       isReleased = true;
     };
-    return Object.defineProperty(placesIn(memory, ranges), 'release', { value: release });
+    return Object.defineProperty(placesIn(memory!, ranges), 'release', { value: release });
   }
 
   onStop(end: () => void): () => void {

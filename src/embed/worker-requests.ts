@@ -47,9 +47,14 @@ export const WORKER_REQUESTS = {
     }),
 
   /** Resolves with null if the ranges are in `memory`, which the two threads share. */
-  readRanges: ({ withWorker }: WorkerContext, { readToken, memory }: { readToken: Uint8Array; memory: Uint8Array }) =>
+  readRanges: (
+    { withWorker }: WorkerContext,
+    { readToken, memory }: { readToken: Uint8Array; memory: Uint8Array | null },
+  ) =>
     withWorker(async (worker, options) =>
-      (await worker.readOwnScribe(readToken, asBuffer(memory))) ? null : await worker.readRanges(readToken, options),
+      memory !== null && (await worker.readOwnScribe(readToken, asBuffer(memory)))
+        ? null
+        : await worker.readRanges(readToken, options),
     ),
 } satisfies Record<string, (context: WorkerContext, input: never) => unknown>;
 
