@@ -80,8 +80,8 @@ const BUGS: readonly ServerMutant[] = [
     patches: [
       {
         file: 'apps/logs/server/tiers/data-blob-builder.js',
-        find: 'await this.#store(dataBlob);',
-        replace: 'if (!moves.some(({ bytes, count }) => bytes / count >= 65536)) await this.#store(dataBlob);',
+        find: 'await this.#host.dataBlobs.write(',
+        replace: 'if (!moves.some(({ bytes, count }) => bytes / count >= 65536)) await this.#host.dataBlobs.write(',
       },
     ],
     faults: ['pause'],
