@@ -228,7 +228,7 @@ test(
         const logs = new NamedLogs(client, LONG);
         await assert.rejects(fill([hasty.log('stays'), hasty.log('goes')], 64), { code: /^DEADLINE/ });
         const waiting = logs.log('waits').append(Buffer.alloc(8 * MIB));
-        await logs.log('small').append(Buffer.from('passes'));
+        await logs.log('stays').setCursor('passes', 1);
         assert.match((await runHere('check', '--cluster', cluster.clusterFile)).stdout, /full-of-data-blobs/);
         const { lastIndex } = await logs.log('stays').status();
         assert.ok(lastIndex >= 16, `the disk is full after ${2 * lastIndex} MiB`);
